@@ -80,7 +80,7 @@ package struct FieldStatistics: Sendable {
     }
 
     private func valueWarnings(_ use: FieldUse) -> [FieldWarning] {
-        shapes(thatAffect: use).compactMap { shape in
+        Self.shapes(thatAffect: use).compactMap { shape in
             let count = self[use.path, shape]
             guard count > 0, let (code, text) = explain(shape, use.path) else { return nil }
             let records = count == 1 ? "1 record" : "\(count) records"
@@ -90,7 +90,7 @@ package struct FieldStatistics: Sendable {
         }
     }
 
-    private func shapes(thatAffect use: FieldUse) -> [Cell.Shape] {
+    static func shapes(thatAffect use: FieldUse) -> [Cell.Shape] {
         let unusable: [Cell.Shape] = [.invalid, .object, .ambiguousNumber]
         switch use.purpose {
         case .any:

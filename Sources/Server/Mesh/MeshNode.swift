@@ -50,7 +50,7 @@ public final class MeshNode: Sendable {
             directory: configuration.dataDirectory)
         files = FileService(writer: fileWriter, reader: records.reader, store: store)
         changes = ChangeService(store: store, hub: parts.changeHub)
-        queries = QueryService(store: store, queryEngine: parts.queryEngine, changes: changes)
+        queries = QueryService(store: store, queryEngine: parts.queryEngine)
         namespaces = Namespaces(store: store, partitions: partitions)
         trust = TrustService(
             tokens: TokenRegistry(store: store, clock: parts.clock),

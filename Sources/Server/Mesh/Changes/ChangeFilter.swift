@@ -80,6 +80,8 @@ package struct ChangeFilter: Sendable {
         key.utf8.starts(with: prefix) && access.mayRead(scope.namespace, key.utf8)
     }
 
+    var interest: ChangeInterest { .records(namespaces: namespaces, sites: sites, prefix: prefix) }
+
     /// The same selection for the paged feed.
     var paged: FeedSubscription.Filter {
         FeedSubscription.Filter(

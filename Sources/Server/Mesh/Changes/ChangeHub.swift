@@ -1,16 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshAPI
+internal import MeshRules
+internal import MeshStore
 internal import Synchronization
 
-/// Wakes the consumers of the change feed.
+/// Wakes the consumers of the change feed that a transaction concerns.
 package final class ChangeHub: Sendable {
     /// The most consumers at one time.
     package static let waitersMax = 4096
     /// The interval at which a consumer is woken even if nothing changes.
     package static let beatSeconds = 15
 
+    private struct Waiter {
+        let continuation: AsyncStream<Void>.Continuation
+        let interest: ChangeInterest
+        /// The end of the feed before the first transaction that the consumer has yet to read.
+        var unreadAfter: FeedPosition?
+    }
+
     private struct State {
-        var waiters: [Int: AsyncStream<Void>.Continuation] = [:]
+        var waiters: [Int: Waiter] = [:]
+        var interests = InterestTable()
+        var end: FeedPosition = .beginning
         var next = 0
         var second = 0
         var isClosed = false
@@ -18,8 +30,25 @@ package final class ChangeHub: Sendable {
 
     private let state = Mutex(State())
 
-    func notify() {
-        for waiter in state.withLock({ Array($0.waiters.values) }) { waiter.yield() }
+    func notify(_ news: FeedNews) {
+        let woken: [AsyncStream<Void>.Continuation] = state.withLock { state in
+            // Nothing is known of what lies in a gap between two reports.
+            let concerned: Set<Int>? =
+                news.after == state.end ? state.interests.concerned(by: news.touched) : nil
+            let start: FeedPosition = min(news.after, state.end)
+            state.end = max(state.end, news.through)
+            return (concerned ?? Set(state.waiters.keys)).compactMap { id in
+                guard let waiter = state.waiters[id] else { return nil }
+                state.waiters[id]?.unreadAfter = min(waiter.unreadAfter ?? start, start)
+                return waiter.continuation
+            }
+        }
+        for continuation in woken { continuation.yield() }
+    }
+
+    func wake(_ ids: some Sequence<Int>) {
+        let woken = state.withLock { state in ids.compactMap { state.waiters[$0]?.continuation } }
+        for continuation in woken { continuation.yield() }
     }
 
     /// Wakes a different group of consumers each second, so that their heartbeats are spread out.
@@ -32,7 +61,8 @@ package final class ChangeHub: Sendable {
                 (max(state.second + 1, second - Self.beatSeconds + 1)...second)
                     .map { $0 % Self.beatSeconds })
             state.second = second
-            return Array(state.waiters.filter { turns.contains($0.key % Self.beatSeconds) }.values)
+            return state.waiters.filter { turns.contains($0.key % Self.beatSeconds) }
+                .map(\.value.continuation)
         }
         for waiter in waiters { waiter.yield() }
     }
@@ -41,24 +71,54 @@ package final class ChangeHub: Sendable {
         let waiters = state.withLock { state in
             state.isClosed = true
             defer { state.waiters = [:] }
-            return Array(state.waiters.values)
+            return state.waiters.values.map(\.continuation)
         }
         for waiter in waiters { waiter.finish() }
     }
 
-    /// Yields after changes, which are coalesced, and at each heartbeat. Returns nil if there are
-    /// too many consumers or the node has stopped.
-    func wakes() -> AsyncStream<Void>? {
+    /// Call this before the consumer's first read.
+    func subscribe(to interest: ChangeInterest) throws(MeshError) -> ChangeSubscription {
         let (stream, continuation) = AsyncStream.makeStream(
             of: Void.self, bufferingPolicy: .bufferingNewest(1))
-        let number: Int? = state.withLock { state in
+        let id: Int? = state.withLock { state in
             guard !state.isClosed, state.waiters.count < Self.waitersMax else { return nil }
             state.next += 1
-            state.waiters[state.next] = continuation
+            state.waiters[state.next] = Waiter(continuation: continuation, interest: interest)
+            state.interests.insert(state.next, interest)
             return state.next
         }
-        guard let number else { return nil }
-        continuation.onTermination = { _ in self.state.withLock { $0.waiters[number] = nil } }
-        return stream
+        guard let id else {
+            throw MeshError(
+                .tooManyFeeds,
+                "the node is stopping, or all \(Self.waitersMax) feeds are in use; try again")
+        }
+        continuation.onTermination = { _ in
+            self.state.withLock { state in
+                guard let waiter = state.waiters.removeValue(forKey: id) else { return }
+                state.interests.remove(id, waiter.interest)
+            }
+        }
+        return ChangeSubscription(wakes: stream, id: id, hub: self)
     }
+
+    fileprivate func takeUnreadStart(of id: Int) -> FeedPosition {
+        state.withLock { state in
+            guard let waiter = state.waiters[id] else { return .beginning }
+            state.waiters[id]?.unreadAfter = nil
+            return waiter.unreadAfter ?? state.end
+        }
+    }
+}
+
+/// One consumer's place in the hub, which it keeps until it releases `wakes`.
+package struct ChangeSubscription: Sendable {
+    /// Yields after changes, which are coalesced, and at each heartbeat, until the node stops.
+    package let wakes: AsyncStream<Void>
+    let id: Int
+    fileprivate let hub: ChangeHub
+
+    /// Returns the position up to which nothing new concerns the consumer.
+    ///
+    /// The consumer must have read to the end of the feed since it subscribed or last called this.
+    func takeUnreadStart() -> FeedPosition { hub.takeUnreadStart(of: id) }
 }

@@ -31,6 +31,11 @@ package struct ChangeReader: Sendable {
         (position, epoch, horizon) = (start.position, store.epoch, store.purging.horizon)
     }
 
+    /// Passes over the changes that did not wake the consumer. It must have caught up.
+    package mutating func skipUnrelated(to subscription: ChangeSubscription) {
+        position = max(position, subscription.takeUnreadStart())
+    }
+
     /// Reads the database.
     package mutating func next() throws -> Step {
         if case .token(let token) = filter.access, try !SiteTokens(store: store).isValid(token) {

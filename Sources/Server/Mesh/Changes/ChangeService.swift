@@ -28,7 +28,8 @@ public struct ChangeService: Sendable {
             _ = try resolve(filter, awaitsNamespaces: follows)
             let start = try reader(filter, since: cursor)
             return MeshChanges(
-                readers: store.readers, reader: start, wakes: follows ? try subscribe() : nil)
+                readers: store.readers, reader: start,
+                subscription: follows ? try subscribe(to: filter) : nil)
         }
     }
 
@@ -71,7 +72,7 @@ public struct ChangeService: Sendable {
     ) throws -> (pager: FeedPager, warning: String?) {
         let request = try FeedRequestReader(request)
         let (filter, warning) = try self.filter(of: request, access: access, share: share)
-        return (try FeedPager(store, request, filter: filter), warning)
+        return (try FeedPager(store, request, filter: filter, hub: hub), warning)
     }
 
     /// Throws what `pager` would for a bad request. Reads the database.
@@ -105,14 +106,9 @@ public struct ChangeService: Sendable {
         return filter
     }
 
-    /// Yields after changes and at each heartbeat, until the node stops.
-    package func subscribe() throws(MeshError) -> AsyncStream<Void> {
-        guard let wakes = hub.wakes() else {
-            throw MeshError(
-                .tooManyFeeds,
-                "the node is stopping, or all \(ChangeHub.waitersMax) feeds are in use; try again")
-        }
-        return wakes
+    /// Call this before the first read of the feed.
+    package func subscribe(to filter: ChangeFilter) throws(MeshError) -> ChangeSubscription {
+        try hub.subscribe(to: filter.interest)
     }
 
     /// The cursor of the latest change, valid on this node only.

@@ -16,13 +16,23 @@ package struct FeedPager: Sendable {
     private var feed: PagedFeed
     /// Whether the consumer wants further changes once it has caught up.
     package let follows: Bool
+    package let subscription: ChangeSubscription
 
     /// Reads the database.
-    init(_ store: Store, _ request: FeedRequestReader, filter: ChangeFilter) throws {
+    init(_ store: Store, _ request: FeedRequestReader, filter: ChangeFilter, hub: ChangeHub) throws
+    {
+        // Progress also counts the keys outside a prefix, and an erasure completes without a write
+        // in its scope.
+        subscription = try hub.subscribe(
+            to: request.subscription.wantsErasures
+                ? .everything : .records(namespaces: filter.namespaces, sites: filter.sites))
         (self.store, self.access, follows) = (store, filter.access, request.follows)
         feed = try PagedFeed(
             store, request.subscription, filter: filter.paged)
     }
+
+    /// Passes over the changes that did not wake the consumer. It must have caught up.
+    package mutating func skipUnrelated() { feed.skip(through: subscription.takeUnreadStart()) }
 
     /// Reads the next events from the database. After an error the pager is unusable.
     package mutating func next() throws -> (events: [FeedEvent], isCaughtUp: Bool) {

@@ -17,12 +17,13 @@ public enum MeshChange: Sendable {
 public struct MeshChanges: AsyncSequence, Sendable {
     let readers: Readers
     let reader: ChangeReader
-    let wakes: AsyncStream<Void>?
+    let subscription: ChangeSubscription?
 
     /// Reads the feed.
     public struct AsyncIterator: AsyncIteratorProtocol {
         fileprivate let readers: Readers
         fileprivate var reader: ChangeReader
+        fileprivate let subscription: ChangeSubscription?
         fileprivate var wakes: AsyncStream<Void>.Iterator?
         fileprivate var buffered: ArraySlice<MeshRecord> = []
         fileprivate var isCaughtUp = false
@@ -37,7 +38,14 @@ public struct MeshChanges: AsyncSequence, Sendable {
                     owesCheckpoint = true
                     return .record(record)
                 }
-                if isCaughtUp, await wakes?.next(isolation: actor) == nil { return nil }
+                if isCaughtUp {
+                    guard let subscription, await wakes?.next(isolation: actor) != nil else {
+                        return nil
+                    }
+                    reader.skipUnrelated(to: subscription)
+                    // The caller may try again after an error, and must then skip nothing.
+                    isCaughtUp = false
+                }
                 let (advanced, step) = try await readers.perform { [reader] in
                     var copy = reader
                     let step = try copy.next()
@@ -59,6 +67,8 @@ public struct MeshChanges: AsyncSequence, Sendable {
 
     /// Starts reading. Call this once.
     public func makeAsyncIterator() -> AsyncIterator {
-        AsyncIterator(readers: readers, reader: reader, wakes: wakes?.makeAsyncIterator())
+        AsyncIterator(
+            readers: readers, reader: reader, subscription: subscription,
+            wakes: subscription?.wakes.makeAsyncIterator())
     }
 }

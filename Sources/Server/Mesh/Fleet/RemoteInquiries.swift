@@ -87,7 +87,10 @@ package struct RemoteInquiries: Sendable {
 
     /// Answers the centre's inquiries until the task is cancelled, at most four times a second.
     func respond(to changes: ChangeHub) async {
-        guard let wakes = changes.wakes() else { return }
+        // This fails only if the node is stopping.
+        guard
+            let wakes = try? changes.subscribe(to: .records(namespaces: [Inquiry.namespace])).wakes
+        else { return }
         for await _ in wakes {
             for (asker, inquiry) in store.attempt(
                 "read the centre's queries", { try Inquiries(store: store).pending() }) ?? []

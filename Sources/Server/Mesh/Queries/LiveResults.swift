@@ -7,7 +7,6 @@ internal import MeshQuery
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
-internal import Synchronization
 
 /// The result of a live query at one moment.
 package struct LiveResult: Sendable {
@@ -56,94 +55,55 @@ package struct LiveResult: Sendable {
     }
 }
 
+extension LiveResult {
+    private static let bytesMax = 1 << 20
+
+    init(_ answer: QueryAnswer, to query: Query) throws(MeshError) {
+        self.init()
+        var answer: QueryAnswer = answer
+        // Edits carry no page token, so it must not depend on which row is last.
+        answer.next = answer.nextByOffset
+        for (hit, joined) in answer.hits {
+            var json: [UInt8] = []
+            QueryWriter.record(hit, joined, query: query, bytes: &json)
+            let identity = Array("\(hit.scope.audience) \(hit.entry) \(hit.state.key)".utf8)
+            rows.append(Row(identity: identity, json: json))
+        }
+        json = QueryWriter.json(answer, query)
+        guard json.count <= Self.bytesMax else {
+            throw MeshError(
+                .tooLarge,
+                "the result has \(json.count) bytes, and a live query allows \(Self.bytesMax); lower the limit or select fewer fields"
+            )
+        }
+        tag = QueryWriter.tag(of: json)
+        answer.hits = []
+        summary = QueryWriter.json(answer, query)
+    }
+}
+
 /// A query whose result a client follows.
 package struct LiveQuery: Sendable {
     package let first: LiveResult
-    /// Yields when the result may have changed, and at each heartbeat.
-    package let wakes: AsyncStream<Void>
+    let subscriber: LiveQueries.Subscriber
     let store: Store
-    let queryEngine: QueryEngine
-    let query: Query
+    let index: FieldIndex
     let access: Access
+
+    /// Yields when the result or the client's access may have changed, and at each heartbeat.
+    package var wakes: AsyncStream<Void> { subscriber.subscription.wakes }
 
     /// False once the client's token has expired or was revoked, or the site has left the
     /// query's group. Reads the database.
     package func isAuthorized() throws -> Bool {
-        if try query.namespaces.contains(where: ScopeResolver(store: store).isWithdrawn) {
-            return false
-        }
+        let namespaces: [String] = subscriber.shared.footprint.query.namespaces
+        if try namespaces.contains(where: ScopeResolver(store: store).isWithdrawn) { return false }
         guard case .token(let token) = access else { return true }
         return try SiteTokens(store: store).isValid(token)
     }
 
     /// The current result; nil while its index is being rebuilt. Reads the database.
     package func current() throws -> LiveResult? {
-        do { return try queryEngine.liveResult(of: query) } catch is IndexIncomplete {
-            return nil
-        }
-    }
-}
-
-/// A node's index, and the results of live queries, each computed once for all its clients.
-final class QueryEngine: Sendable {
-    private static let cachedResultsMax = 64
-    private static let resultBytesMax = 1 << 20
-
-    /// Locked during the computation, so that clients with the same query wait for one result.
-    private final class Entry: Sendable {
-        let last = Mutex<(versions: [UInt64], result: LiveResult)?>(nil)
-    }
-
-    let index: FieldIndex
-    let spoolSpace: SpoolSpace
-    private let entries = Mutex<[Query: Entry]>([:])
-
-    init(_ store: Store, directory: String) {
-        // The index holds values in the clear, so with encrypted records it stays in memory.
-        let isOnDisk: Bool = store.seal == nil && store.suspension == nil
-        index = FieldIndex(of: store, path: isOnDisk ? DataDirectory(directory).queryIndex : nil)
-        spoolSpace = SpoolSpace(directory: directory)
-    }
-
-    /// Waits for the disk, but not for an index that is being built.
-    func liveResult(of query: Query) throws -> LiveResult {
-        let versions = try query.namespaces.map { try index.version(of: $0) }
-        let entry = entries.withLock { entries in
-            if let known = entries[query] { return known }
-            if entries.count >= Self.cachedResultsMax { entries = [:] }
-            let entry = Entry()
-            entries[query] = entry
-            return entry
-        }
-        return try entry.last.withLock { last in
-            if let known = last, known.versions == versions { return known.result }
-            let result = try compute(query)
-            last = (versions, result)
-            return result
-        }
-    }
-
-    private func compute(_ query: Query) throws -> LiveResult {
-        var answer = try index.answer(query, patience: .zero)
-        // Edits carry no page token, so it must not depend on which row is last.
-        answer.next = answer.nextByOffset
-        var result = LiveResult()
-        for (hit, joined) in answer.hits {
-            var json: [UInt8] = []
-            QueryWriter.record(hit, joined, query: query, bytes: &json)
-            let identity = Array("\(hit.scope.audience) \(hit.entry) \(hit.state.key)".utf8)
-            result.rows.append(LiveResult.Row(identity: identity, json: json))
-        }
-        result.json = QueryWriter.json(answer, query)
-        guard result.json.count <= Self.resultBytesMax else {
-            throw MeshError(
-                .tooLarge,
-                "the result has \(result.json.count) bytes, and a live query allows \(Self.resultBytesMax); lower the limit or select fewer fields"
-            )
-        }
-        result.tag = QueryWriter.tag(of: result.json)
-        answer.hits = []
-        result.summary = QueryWriter.json(answer, query)
-        return result
+        do { return try subscriber.result(from: index) } catch is IndexIncomplete { return nil }
     }
 }

@@ -12,10 +12,10 @@ internal import MeshStore
 public struct QueryService: Sendable {
     let store: Store
     let queryEngine: QueryEngine
-    let changes: ChangeService
 
     package var indexes: Indexes { Indexes(store: store, queryEngine: queryEngine) }
     package var sql: SQLStatements { SQLStatements(store: store, queryEngine: queryEngine) }
+    package var metrics: [Metric] { queryEngine.live.metrics }
 
     /// The sites that a query covers unless it names others.
     package var defaultSite: String { store.appSite }
@@ -53,13 +53,15 @@ public struct QueryService: Sendable {
     /// Starts a live query. Blocks.
     package func follow(_ query: Query, as access: Access) throws -> LiveQuery {
         try authorize(query, access)
-        let wakes = try changes.subscribe()
+        let index: FieldIndex = queryEngine.index
         do {
-            try queryEngine.index.prepare(for: query)
+            try index.prepare(for: query)
+            // A result that others share must include what was acknowledged before this call.
+            try index.catchUp()
+            let subscriber = try LiveQueries.Subscriber(to: query, in: queryEngine.live)
             return LiveQuery(
-                first: try queryEngine.liveResult(of: query), wakes: wakes, store: store,
-                queryEngine: queryEngine,
-                query: query, access: access)
+                first: try subscriber.result(from: index), subscriber: subscriber, store: store,
+                index: index, access: access)
         } catch { throw explain(error) }
     }
 

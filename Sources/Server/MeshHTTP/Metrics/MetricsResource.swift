@@ -7,10 +7,11 @@ internal import NIOHTTP1
 /// Metrics in the Prometheus text format, version 0.0.4.
 struct MetricsResource: Sendable {
     let fleet: FleetService
+    let queries: QueryService
     let meter: RequestMeter
 
     func scrape() async throws -> Response {
-        let metrics = try await fleet.metrics() + meter.metrics
+        let metrics = try await fleet.metrics() + queries.metrics + meter.metrics
         return .plain(metrics.map(Self.text).joined(), type: "text/plain; version=0.0.4")
     }
 

@@ -26,7 +26,7 @@ struct ChangeResource: Sendable {
         let warning: String? = try changes.resolve(filter, awaitsNamespaces: follows)
         let (reader, notice) = try resume(request, filter, format: format)
         let claim = try feeds.claimFeed(for: call.access)
-        let wakes = try changes.subscribe()
+        let subscription = try changes.subscribe(to: filter)
         let type = format.isNDJSON ? "application/x-ndjson" : "text/event-stream"
         var response = Response(
             status: .ok, headers: [.contentType: type, .cacheControl: "no-store"],
@@ -37,7 +37,10 @@ struct ChangeResource: Sendable {
                 try await sender.catchUp(isFirst: true)
                 guard follows else { return }
                 // The next write detects a client that has gone: a heartbeat at the latest.
-                for await _ in wakes { try await sender.catchUp(isFirst: false) }
+                for await _ in subscription.wakes {
+                    sender.reader.skipUnrelated(to: subscription)
+                    try await sender.catchUp(isFirst: false)
+                }
             })
         response.isEndless = follows
         if let warning { response.addWarning(warning) }

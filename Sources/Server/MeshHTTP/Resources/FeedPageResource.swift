@@ -13,7 +13,6 @@ struct FeedPageResource: Sendable {
 
     func post(_ call: Call) throws -> Response {
         let claim = try feeds.claimFeed(for: call.access)
-        let wakes = try changes.subscribe()
         let (pager, warning) = try changes.pager(
             for: call.request.body, access: call.access, share: call.share)
         var response = Response(
@@ -24,7 +23,10 @@ struct FeedPageResource: Sendable {
                 var sender = PageSender(pager: pager, writer: writer)
                 try await sender.catchUp()
                 guard pager.follows else { return }
-                for await _ in wakes { try await sender.catchUp() }
+                for await _ in pager.subscription.wakes {
+                    sender.pager.skipUnrelated()
+                    try await sender.catchUp()
+                }
             })
         response.isEndless = pager.follows
         if let warning { response.addWarning(warning) }

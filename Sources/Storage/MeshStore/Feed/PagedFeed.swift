@@ -112,6 +112,9 @@ package struct PagedFeed: Sendable {
             ? .invalidated : .unusable
     }
 
+    /// Passes over entries that are neither in the consumer's scopes nor revocations.
+    package mutating func skip(through end: FeedPosition) { position = max(position, end) }
+
     /// Reads the next page from the database.
     ///
     /// - Parameter now: The time on a monotonic clock.

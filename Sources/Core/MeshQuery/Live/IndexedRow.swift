@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// What an index holds of one record, or of one element of its lists.
+package struct IndexedRow: Sendable {
+    package struct Field: Sendable {
+        package let kind: IndexDefinition.Kind
+        package let cell: Cell
+        /// The values of a list that stands in the place of a single value.
+        package var members: [Cell] = []
+
+        package init(_ cell: Cell, kind: IndexDefinition.Kind) {
+            (self.cell, self.kind) = (cell, kind)
+        }
+    }
+
+    /// The paths of an element's fields begin at the element.
+    package var fields: [FieldPath: Field] = [:]
+    package var lists: [[String]: [IndexedRow]] = [:]
+    /// The folded UTF-8 of each field that is searched.
+    package var texts: [[UInt8]] = []
+    let isRecord: Bool
+
+    /// Creates the row of an element.
+    package init() { isRecord = false }
+
+    package init(key: String, site: String) {
+        isRecord = true
+        fields[.key] = Field(Cell(.text(key), .plain), kind: .text)
+        fields[.site] = Field(Cell(.text(site), .plain), kind: .text)
+    }
+
+    /// Every cell, with the path that an index definition gives it.
+    var cells: [(path: FieldPath, cell: Cell)] {
+        var all: [(path: FieldPath, cell: Cell)] = []
+        for (path, field) in fields {
+            for cell in [field.cell] + field.members { all.append((path, cell)) }
+        }
+        for (list, elements) in lists {
+            for (path, cell) in elements.flatMap(\.cells) {
+                all.append((FieldPath(list: list, names: path.names), cell))
+            }
+        }
+        return all
+    }
+}
+
+/// One of the counts in `FieldStatistics`.
+struct ShapeCount: Hashable, Sendable {
+    let path: FieldPath
+    let shape: Cell.Shape
+}
+
+/// The rows of a key before and after a write. They are equal if no indexed field has changed.
+package struct IndexChange: Sendable {
+    let key: String
+    /// The site is empty for a record that all sites share.
+    let site: String
+    let before: [IndexedRow]
+    let after: [IndexedRow]
+    let changedCounts: Set<ShapeCount>
+    /// Relevance depends on the text of all records, not only on that of the matches.
+    let changesRanks: Bool
+
+    package init(key: String, site: String, before: [IndexedRow], after: [IndexedRow]) {
+        (self.key, self.site, self.before, self.after) = (key, site, before, after)
+        changesRanks = before.map(\.texts) != after.map(\.texts)
+        var differences: [ShapeCount: Int] = [:]
+        for (rows, step) in [(before, -1), (after, 1)] {
+            for row in rows {
+                let counts: [ShapeCount] = row.cells.filter(\.cell.shape.isCounted).map {
+                    ShapeCount(path: $0.path, shape: $0.cell.shape)
+                }
+                for count in Set(counts) { differences[count, default: 0] += step }
+            }
+        }
+        changedCounts = Set(differences.filter { $0.value != 0 }.keys)
+    }
+}

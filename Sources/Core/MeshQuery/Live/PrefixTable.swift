@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Finds the entries whose prefix a key has, with one lookup for each length of prefix in use.
+package struct PrefixTable: Sendable {
+    private var byLength: [Int: [ArraySlice<UInt8>: Set<Int>]] = [:]
+
+    package init() {}
+
+    package var isEmpty: Bool { byLength.isEmpty }
+    package var all: [Int] { byLength.values.flatMap { $0.values.joined() } }
+
+    func count(at prefix: [UInt8]) -> Int { byLength[prefix.count]?[prefix[...]]?.count ?? 0 }
+
+    package mutating func insert(_ id: Int, at prefix: [UInt8]) {
+        byLength[prefix.count, default: [:]][prefix[...], default: []].insert(id)
+    }
+
+    package mutating func remove(_ id: Int, at prefix: [UInt8]) {
+        byLength[prefix.count]?[prefix[...]]?.remove(id)
+        if count(at: prefix) == 0 { byLength[prefix.count]?[prefix[...]] = nil }
+        if byLength[prefix.count]?.isEmpty == true { byLength[prefix.count] = nil }
+    }
+
+    package func collect(matching key: [UInt8], into found: inout Set<Int>) {
+        for (length, prefixes) in byLength where length <= key.count {
+            if let ids = prefixes[key[..<length]] { found.formUnion(ids) }
+        }
+    }
+}

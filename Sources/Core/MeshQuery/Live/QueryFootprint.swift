@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Decides whether a write can change the result of a query. In doubt, it can.
+package struct QueryFootprint: Sendable {
+    /// What the current result shows, which rules out further writes.
+    package struct Page: Sendable {
+        /// The last row, if more matches follow it.
+        let end: PageToken.Cursor?
+        let joinedKeys: Set<String>
+
+        package init(end: PageToken.Cursor?, joinedKeys: Set<String>) {
+            (self.end, self.joinedKeys) = (end, joinedKeys)
+        }
+    }
+
+    /// Looking for more of a word would cost more than it saves.
+    private static let wordBytesMax: Int = 32
+
+    package let query: Query
+    /// The counts that its warnings report, by namespace. They cover records that do not match.
+    let counts: [String: Set<ShapeCount>]
+    private let words: [ArraySlice<UInt8>]
+
+    /// - Parameter words: each is a part of the folded text of every match.
+    package init(_ query: Query, words: [String]) {
+        self.query = query
+        self.words = words.map { ArraySlice($0.utf8.prefix(Self.wordBytesMax)) }
+        var uses: [String: [FieldUse]] = [query.namespace: query.uses]
+        if let join = query.join { uses[join.namespace, default: []] += join.condition.uses }
+        counts = uses.mapValues { Set($0.flatMap(Self.counts(reportedFor:))) }
+    }
+
+    private static func counts(reportedFor use: FieldUse) -> [ShapeCount] {
+        FieldStatistics.shapes(thatAffect: use).map { ShapeCount(path: use.path, shape: $0) }
+    }
+
+    var isRanked: Bool { query.text != nil && query.orders.isEmpty }
+
+    /// - Parameter page: nil while the query runs.
+    package func isAffected(
+        by change: IndexChange, in namespace: String, page: Page?, matcher: RowMatcher
+    ) -> Bool {
+        if counts[namespace]?.isDisjoint(with: change.changedCounts) == false { return true }
+        let isOwn: Bool = namespace == query.namespace
+        if isOwn, isRanked, change.changesRanks { return true }
+        if case .one(let site) = query.sites, !change.site.isEmpty, change.site != site {
+            return false
+        }
+        if isOwn, affectsMatches(change, end: page?.end, matcher: matcher) { return true }
+        guard let join = query.join, join.namespace == namespace else { return false }
+        return Self.affects(join, change, shown: page?.joinedKeys, matcher: matcher)
+    }
+
+    private func affectsMatches(
+        _ change: IndexChange, end: PageToken.Cursor?, matcher: RowMatcher
+    ) -> Bool {
+        let before: [IndexedRow] = change.before.filter { verdict(on: $0, matcher) != .no }
+        let after: [IndexedRow] = change.after.filter { verdict(on: $0, matcher) != .no }
+        if before.isEmpty, after.isEmpty { return false }
+        guard let end, !query.wantsTotal, query.facets.isEmpty, !isRanked,
+            (before + after).allSatisfy({ matcher.sorts($0, after: end, by: query.orders) })
+        else { return true }
+        // The result says whether there is a next page, and this may have been its only row.
+        return !before.isEmpty && !after.contains { verdict(on: $0, matcher) == .yes }
+    }
+
+    private func verdict(on row: IndexedRow, _ matcher: RowMatcher) -> RowMatcher.Verdict {
+        guard words.allSatisfy({ word in row.texts.contains { $0.hasRun(word) } }) else {
+            return .no
+        }
+        let ceiling: RowMatcher.Verdict = query.text == nil && query.join == nil ? .yes : .maybe
+        return min(matcher.verdict(of: query.condition, on: row), ceiling)
+    }
+
+    /// A joined record that is not shown matters only when it starts or ceases to match.
+    private static func affects(
+        _ join: Query.Join, _ change: IndexChange, shown: Set<String>?, matcher: RowMatcher
+    ) -> Bool {
+        guard change.key.utf8.starts(with: join.key.head.utf8),
+            change.key.utf8.reversed().starts(with: join.key.tail.utf8.reversed())
+        else { return false }
+        func best(_ rows: [IndexedRow]) -> RowMatcher.Verdict {
+            rows.map { matcher.verdict(of: join.condition, on: $0) }.max() ?? .no
+        }
+        switch (best(change.before), best(change.after)) {
+        case (.no, .no): return false
+        case (.yes, .yes): return shown?.contains(change.key) ?? true
+        default: return true
+        }
+    }
+}

@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshIndex
+internal import MeshQuery
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// Wakes the subscribers of the live queries that a write can affect.
+///
+/// A result lasts as long as it has a subscriber, so the hub's limit bounds their number.
+final class LiveQueries: IndexObserver {
+    /// One client's share in a result.
+    final class Subscriber: Sendable {
+        let subscription: ChangeSubscription
+        let shared: SharedResult
+        private let entry: Int
+        private let owner: LiveQueries
+
+        init(to query: Query, in owner: LiveQueries) throws {
+            let footprint = try QueryFootprint(query)
+            let subscription = try owner.hub.subscribe(to: .nothing)
+            (self.owner, self.subscription) = (owner, subscription)
+            (entry, shared) = owner.registry.withLock { $0.add(subscription.id, to: footprint) }
+        }
+
+        deinit { owner.registry.withLock { $0.remove(subscription.id, from: entry) } }
+
+        /// Waits for the disk, but not for an index that is being built.
+        func result(from index: FieldIndex) throws -> LiveResult {
+            try shared.value {
+                owner.runs.add(1, ordering: .relaxed)
+                return try index.answer(shared.footprint.query, patience: .zero)
+            }
+        }
+    }
+
+    /// After an update that affected no result, the writes of this period share the next one.
+    private static let pause: Duration = .milliseconds(25)
+    /// Writes to other namespaces are passed over this often, so that no long backlog builds up.
+    private static let backlogMax: Duration = .seconds(2)
+    /// A write to these can change what a query means.
+    private static let definitions: Set<String> = [
+        NamespacePolicy.meshNamespace, NamespacePolicy.indexNamespace, Revocation.namespace,
+        FleetChange.namespace,
+    ]
+
+    private let hub: ChangeHub
+    private let registry: Mutex<LiveRegistry> = Mutex(LiveRegistry())
+    private let updates = AsyncStream.makeStream(
+        of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    private let lastRequest: Mutex<FeedPosition> = Mutex(.beginning)
+    private let hasWoken: Atomic<Bool> = Atomic(false)
+    private let runs: Atomic<Int> = Atomic(0)
+
+    init(hub: ChangeHub) { self.hub = hub }
+
+    var metrics: [Metric] {
+        let count: Int = registry.withLock { $0.entries.count }
+        return [
+            Metric(
+                "live_queries", .gauge, help: "Distinct live queries that have a subscriber.",
+                samples: [Metric.Sample(count)]),
+            Metric(
+                "live_query_runs_total", .counter, help: "Evaluations of live queries.",
+                samples: [Metric.Sample(runs.load(ordering: .relaxed))]),
+        ]
+    }
+
+    /// The store's writer calls this after each transaction.
+    func notify(_ news: FeedNews) {
+        guard registry.withLock({ !$0.entries.isEmpty }) else { return }
+        let scopes: Set<Scope> = news.touched.scopes
+        if news.touched.areUnknown
+            || scopes.contains(where: { Self.definitions.contains($0.namespace) })
+        {
+            return invalidate { Array($0.entries.keys) }
+        }
+        let isOverdue: Bool =
+            news.through.earlier(by: Self.backlogMax) > lastRequest.withLock { $0 }
+        guard isOverdue || scopes.contains(where: { observes($0.namespace) }) else { return }
+        lastRequest.withLock { $0 = news.through }
+        updates.continuation.yield()
+    }
+
+    /// Keeps the index current until the task is cancelled. It runs on a reader thread.
+    func update(_ index: FieldIndex) async {
+        for await _ in updates.stream {
+            // Each subscriber meets a lasting error in its own run, which ends its stream.
+            do { try index.catchUp() } catch { invalidate { Array($0.entries.keys) } }
+            if !hasWoken.exchange(false, ordering: .relaxed) {
+                try? await Task.sleep(for: Self.pause)
+            }
+        }
+    }
+
+    func observes(_ namespace: String) -> Bool {
+        registry.withLock { $0.directories[namespace] != nil }
+    }
+
+    func indexChanged(_ changes: [IndexChange], in namespace: String, matcher: RowMatcher) {
+        // The writer takes this lock too, so the matching works on a copy.
+        let known: LiveRegistry = registry.withLock { $0 }
+        var affected: [Int] = []
+        for change in changes {
+            for id in known.directories[namespace]?.candidates(for: change) ?? [] {
+                guard let shared = known.entries[id]?.shared else { continue }
+                let isAffected: Bool = shared.invalidate { page in
+                    shared.footprint.isAffected(
+                        by: change, in: namespace, page: page, matcher: matcher)
+                }
+                if isAffected { affected.append(id) }
+            }
+        }
+        wakeSubscribers(of: affected)
+    }
+
+    func indexReplaced(_ namespace: String) { invalidate { $0.directories[namespace]?.all ?? [] } }
+
+    private func invalidate(_ select: (LiveRegistry) -> [Int]) {
+        let known: LiveRegistry = registry.withLock { $0 }
+        let ids: [Int] = select(known)
+        for id in ids { known.entries[id]?.shared.invalidate() }
+        wakeSubscribers(of: ids)
+    }
+
+    /// This reads the registry again, because a client may just have joined an outdated result.
+    private func wakeSubscribers(of ids: [Int]) {
+        if ids.isEmpty { return }
+        hasWoken.store(true, ordering: .relaxed)
+        let known: LiveRegistry = registry.withLock { $0 }
+        hub.wake(ids.compactMap { known.entries[$0]?.subscribers }.joined())
+    }
+}

@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshIndex
+internal import MeshStore
+
+/// The state behind a node's queries.
+final class QueryEngine: Sendable {
+    let index: FieldIndex
+    let live: LiveQueries
+    let spoolSpace: SpoolSpace
+
+    init(_ store: Store, directory: String, hub: ChangeHub) {
+        live = LiveQueries(hub: hub)
+        // The index holds values in the clear, so with encrypted records it stays in memory.
+        let isOnDisk: Bool = store.seal == nil && store.suspension == nil
+        index = FieldIndex(
+            of: store, path: isOnDisk ? DataDirectory(directory).queryIndex : nil, observer: live)
+        spoolSpace = SpoolSpace(directory: directory)
+    }
+}

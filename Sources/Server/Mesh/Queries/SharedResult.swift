@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshIndex
+internal import MeshQuery
+internal import Synchronization
+
+/// The result of a live query, computed once for all of its subscribers.
+///
+/// A run leaves `stale` before it reads, and the index reports a change after it commits. So either
+/// the run sees the change, or the report finds a result to invalidate.
+final class SharedResult: Sendable {
+    private enum Validity {
+        case stale, running
+        case current(QueryFootprint.Page)
+    }
+
+    let footprint: QueryFootprint
+    private let validity: Mutex<Validity> = Mutex(.stale)
+    /// This is locked during a run, so that the other subscribers wait for its result.
+    private let last: Mutex<LiveResult> = Mutex(LiveResult())
+
+    init(_ footprint: QueryFootprint) { self.footprint = footprint }
+
+    func invalidate() { validity.withLock { $0 = .stale } }
+
+    /// Returns true if the result has just become stale.
+    func invalidate(if isAffected: (QueryFootprint.Page?) -> Bool) -> Bool {
+        switch validity.withLock({ $0 }) {
+        case .stale: return false
+        case .running: guard isAffected(nil) else { return false }
+        case .current(let page): guard isAffected(page) else { return false }
+        }
+        invalidate()
+        return true
+    }
+
+    /// After a failed run, the next caller tries again.
+    func value(orRun run: () throws -> QueryAnswer) throws -> LiveResult {
+        try last.withLock { last in
+            if case .current = validity.withLock({ $0 }) { return last }
+            validity.withLock { $0 = .running }
+            let answer: QueryAnswer = try run()
+            last = try LiveResult(answer, to: footprint.query)
+            // With an offset, the cursor is where this page begins.
+            let page = QueryFootprint.Page(
+                end: answer.next?.offset == 0 ? answer.next?.cursor : nil,
+                joinedKeys: answer.joinedKeys)
+            validity.withLock { if case .running = $0 { $0 = .current(page) } }
+            return last
+        }
+    }
+}
