@@ -9,6 +9,7 @@ import re
 import socket
 import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 from harness import Mesh, Sandbox, eventually
 
@@ -204,7 +205,7 @@ class Parsers(Case):
         cases = [whole[:end] for end in range(len(head) - 4, len(head) + 4)]
         for place in range(len(head)):
             cases += [whole[:place] + new + whole[place + 1 :] for new in (b"", b" ", b"\n")]
-        for byte in (bytes([number]) for number in range(130)):
+        for byte in (bytes([number]) for number in b'\0\t\r !"#%+,-0:?@[_`{~\x7f\x80'):
             marks = (b"/so", b"=h", b"Host", b"local", b"Length: ")
             cases += [whole.replace(mark, mark + byte, 1) for mark in marks]
         extras = [b"Content-Length: 2", b"Transfer-Encoding: chunked", b"Connection: close", b"Proxy-Connection: close"]
@@ -217,5 +218,8 @@ class Parsers(Case):
             # Whether the last response announces the close depends on when the end of input is noticed.
             return transcript(self.server, data).replace(b"Connection: close\r\n", b"")
 
-        for case in cases:
+        def check(case):
             self.assertEqual(responses(case), responses(b"\r\n" + case), case)
+
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(check, cases))

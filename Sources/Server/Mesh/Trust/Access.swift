@@ -19,7 +19,7 @@ package enum Access: Sendable, Equatable {
         switch self {
         case .admin: "admin"
         case .local: "local"
-        case .token(let token): "token/" + token.name
+        case .token(let token): "token/\(token.name)"
         case .nobody: "nobody"
         }
     }
