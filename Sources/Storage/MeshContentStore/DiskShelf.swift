@@ -5,6 +5,7 @@ internal import Glibc
 package import MeshContent
 package import MeshCore
 internal import MeshCrypto
+internal import MeshIdentity
 package import MeshStore
 
 /// Releases on disk as plain files that any program can read, each byte of them once.
@@ -88,7 +89,7 @@ package final class DiskShelf: ContentShelf {
             try FileManager.default.createDirectory(
                 atPath: path, withIntermediateDirectories: true,
                 attributes: [.posixPermissions: 0o755])
-        } catch { throw .unusable("cannot create \(path): \(error)") }
+        } catch { throw .unusable("cannot create \(path): \(causeOfFileError(error))") }
     }
 
     func load(_ manifest: Digest, _ channel: String) {

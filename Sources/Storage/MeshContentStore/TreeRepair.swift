@@ -4,6 +4,7 @@ internal import FoundationEssentials
 internal import Glibc
 internal import MeshContent
 package import MeshCore
+internal import MeshIdentity
 package import MeshStore
 
 /// Finds the damage in one complete tree, and repairs what needs no download.
@@ -67,7 +68,7 @@ package struct TreeRepair {
                 let text = files.sorted().map { "\($0)\n" }.joined()
                 try DataDirectory.write(Array(text.utf8), to: tree.damagePath, mode: 0o644)
             }
-        } catch { throw .unusable("cannot update \(tree.damagePath): \(error)") }
+        } catch { throw .unusable("cannot update \(tree.damagePath): \(causeOfFileError(error))") }
         tree.savedDamage = files
     }
 

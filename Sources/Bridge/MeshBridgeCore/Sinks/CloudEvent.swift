@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import FoundationEssentials
-internal import Glibc
 package import MeshAPI
+internal import MeshBasics
 internal import MeshCore
 
 /// Encodes deliveries as CloudEvents 1.0 in the structured JSON format.
@@ -114,11 +114,10 @@ package enum Timestamp {
     /// Formats milliseconds since 1970 in UTC; nil if a writer's clock was absurdly far ahead.
     package static func rfc3339(_ milliseconds: UInt64) -> String? {
         guard milliseconds < endMs else { return nil }
-        var (seconds, time) = (time_t(milliseconds / 1000), tm())
-        gmtime_r(&seconds, &time)
+        let time = UTCTime(secondsSince1970: Int(milliseconds / 1000))
         let fields: [(value: Int32, unit: Int32, suffix: Unicode.Scalar)] = [
-            (time.tm_year + 1900, 1000, "-"), (time.tm_mon + 1, 10, "-"), (time.tm_mday, 10, "T"),
-            (time.tm_hour, 10, ":"), (time.tm_min, 10, ":"), (time.tm_sec, 10, "."),
+            (time.year, 1000, "-"), (time.month, 10, "-"), (time.day, 10, "T"),
+            (time.hour, 10, ":"), (time.minute, 10, ":"), (time.second, 10, "."),
             (Int32(milliseconds % 1000), 100, "Z"),
         ]
         var text: [UInt8] = []
