@@ -2,6 +2,7 @@
 """The webhook sink, verified by the Standard Webhooks library, and what does not depend on the target."""
 
 import base64
+import filecmp
 import json
 import os
 import ssl
@@ -158,7 +159,8 @@ class WebhookTests(suite.SinkSuite, unittest.TestCase):
     def test_only_meshbridge_links_the_broker_libraries(self):
         for program in ("meshd", "meshctl", "meshbridge"):
             linked = self.sandbox.run("/usr/bin/ldd", self.sandbox.programs / program).stdout
+            is_server = filecmp.cmp(self.sandbox.programs / program, self.sandbox.programs / "meshd")
             for library in ("libpq.", "libnats.", "librabbitmq.", "librdkafka."):
-                # With the trait Postgres, meshd has a use of its own for libpq.
-                if (program, library) != ("meshd", "libpq."):
+                # With the trait Postgres, meshd has a use of its own for libpq. A release build makes it meshctl too.
+                if library != "libpq." or not is_server:
                     self.assertEqual(library in linked, program == "meshbridge", f"{program}: {library}")
