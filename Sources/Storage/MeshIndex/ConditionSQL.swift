@@ -171,7 +171,9 @@ struct ConditionSQL {
         let head = isBytewise ? prefix : String(prefix.unicodeScalars.prefix(while: \.isASCII))
         guard !head.isEmpty else { return "" }
         let end = head + String(repeating: isBytewise ? "\u{10FFFF}" : "\u{FFFF}", count: 4)
-        return "\(column.value) BETWEEN \(bind.add(.text(head))) AND \(bind.add(.text(end))) AND "
+        let (low, high) = (bind.add(.text(head)), bind.add(.text(end)))
+        // SQLite would prefer the bounds of a `BETWEEN` to that of a page's cursor.
+        return "\(column.value) >= \(low) AND \(column.value) <= \(high) AND "
     }
 
     private func noBooleans(_ column: IndexTables.Column) -> String {
