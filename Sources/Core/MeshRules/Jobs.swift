@@ -225,6 +225,9 @@ package struct Receipt: Sendable {
     /// The key's state after the write.
     package var etag: String { tag ?? EntityTag.of(live) }
 
+    /// Whether `etag` can be computed from `live`.
+    package var listsAllVersions: Bool { tag == nil || tag == EntityTag.of(live) }
+
     /// The same, as it is kept for a retry: a key of many fields has many versions.
     package var kept: Receipt {
         guard live.count > Self.liveMax else { return self }

@@ -68,7 +68,7 @@ enum StoredReceipts {
             } else {
                 let dot = receipt.dot == nil ? 0 : Flag.hasDot
                 let value = receipt.value == nil ? 0 : Flag.hasValue
-                let isWhole = receipt.etag == EntityTag.of(receipt.live)
+                let isWhole = receipt.listsAllVersions
                 let tag = isWhole ? 0 : Flag.hasTag
                 let number: UInt8 = receipt.number == nil ? 0 : Flag.hasNumber
                 writer.u8((receipt.isNew ? Flag.isNew : 0) | dot | value | tag | number)
