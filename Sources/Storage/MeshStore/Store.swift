@@ -298,13 +298,13 @@ package final class Store: Sendable {
             certificates: certificates.own, lineageLives: lineageLives, fleet: fleet.state)
         purging.constrain(&context)
         let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
-        caches.counts.withLock { $0.beginTransaction() }
+        caches.counts.beginTransaction()
         records.perform(transaction, under: lease) { result in
+            self.caches.counts.endTransaction(result)
             let unanswered: [StoreJob] = self.queue.withLock { $0.takeRunning() }
             switch result {
             case .success(let committed): self.conclude(unanswered, committed)
             case .failure(let error):
-                self.caches.counts.withLock { $0.endTransaction(growth: nil) }
                 let observers = self.stopUnlessTransient(error)
                 for job in unanswered { job.fail(error) }
                 observers?.failed(error)
@@ -319,26 +319,13 @@ package final class Store: Sendable {
         statistics.note(conclusion.counts)
         statistics.isDiskFull.store(
             statistics.isOutOfSpace.load(ordering: .relaxed), ordering: .relaxed)
-        present.withLock {
-            $0.begin(conclusion.life)
-            $0.count(conclusion.committed)
-            $0.epoch = conclusion.epoch ?? $0.epoch
-            $0.stamp = conclusion.stamp
-            $0.wasRolledBack = false
-            $0.deferredClaims = conclusion.deferredClaims
-            $0.historyGaps = conclusion.historyGaps
-            $0.ruleCache = conclusion.cache
-        }
+        present.withLock { $0.adopt(conclusion) }
         revoked.insert(conclusion.revoked)
         // A reader that sees the new position must not find an older record in a cache.
         caches.invalidate(conclusion.touched, policies: conclusion.touchesPolicies)
         let news = advance(to: committed.feed, touching: conclusion.touched)
         // Before anybody is answered: no later process may go on without what is acknowledged.
         if committed.hasChanged { leaveMark() }
-        let isIntact: Bool = committed.damage.isEmpty && conclusion.counts.damaged == 0
-        caches.counts.withLock {
-            $0.endTransaction(growth: isIntact ? conclusion.growth.byScope : nil)
-        }
         // This comes first, because `permanent` schedules a check that uses `fleet.storedCount`.
         let fleetChanges: FleetState? = fleet.refresh(after: conclusion.touched)
         rights.refresh(after: conclusion.touched)

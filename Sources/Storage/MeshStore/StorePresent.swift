@@ -29,6 +29,18 @@ struct ProcessState {
         (life, written, epoch) = (start.life, start.written, start.epoch)
     }
 
+    /// Takes over what a committed transaction leaves for the next.
+    mutating func adopt(_ conclusion: Conclusion) {
+        begin(conclusion.life)
+        count(conclusion.committed)
+        epoch = conclusion.epoch ?? epoch
+        stamp = conclusion.stamp
+        wasRolledBack = false
+        deferredClaims = conclusion.deferredClaims
+        historyGaps = conclusion.historyGaps
+        ruleCache = conclusion.cache
+    }
+
     mutating func begin(_ next: Life) {
         guard next != life else { return }
         if !pulse.endLife() { earlier = (earlier + [life]).suffix(Self.livesMax) }

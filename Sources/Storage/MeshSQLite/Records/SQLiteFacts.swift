@@ -52,7 +52,7 @@ struct SQLiteFacts {
         for name in needs.marks { facts.marks[name] = try snapshot.mark(name) }
         if needs.oldestAnswer { facts.oldestAnswer = try answers.oldestAnswer(db) }
         for name in needs.losers {
-            let loser = try SQLiteChanges.loser(name, snapshot.seal, db: db)
+            let loser = try StoredLoser.read(name, snapshot.seal, db: db)
             if loser.isKnown { facts.losers[name] = loser.message?.presentOffsets ?? [] }
         }
         try snapshot.addInventories(needs, &facts)

@@ -44,7 +44,7 @@ extension SQLiteChanges {
     func keepLoser(
         _ name: Digest, of node: NodeID, _ message: CommitsMessage?, db: Database
     ) throws {
-        let kept = try Self.loser(name, seal, db: db)
+        let kept = try StoredLoser.read(name, seal, db: db)
         // What has rotted, or is the author's own note, is as it was.
         if kept.isKnown, message == nil { return }
         let united = message.map { kept.message?.uniting($0) ?? $0 }
@@ -59,9 +59,12 @@ extension SQLiteChanges {
             """, .fixed(node), .int(Int64(most)))
         if message != nil { losersDropped += db.changesCount }
     }
+}
 
+/// A row of the table `loser`.
+enum StoredLoser {
     /// Whether something that lost its place is known, and what is kept of it.
-    static func loser(
+    static func read(
         _ name: Digest, _ seal: RowSeal, db: Database
     ) throws -> (isKnown: Bool, message: CommitsMessage?) {
         let row = try db.first("SELECT bytes FROM loser WHERE name = ?", .fixed(name)) { row in
