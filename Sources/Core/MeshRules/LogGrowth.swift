@@ -16,6 +16,7 @@ package struct LogGrowth: Sendable {
         guard let family, !life.isSeal, family.lives.sealedEnd(of: life) <= before,
             before <= frontier
         else { return byScope = nil }
+        // Bounded: the guard has shown that the log did not shrink.
         let sum = (byScope?[log.scope] ?? 0).addingReportingOverflow(frontier - before)
         if sum.overflow { byScope = nil } else { byScope?[log.scope] = sum.partialValue }
     }

@@ -291,11 +291,7 @@ extension Store: SnapshotSource {
 
     /// How many records of each scope are known, those that were superseded among them.
     package func knownCounts() throws -> [Scope: UInt64] {
-        let cache: CountCache = caches.counts.withLock { $0 }
-        if let known = cache.counts { return known }
-        let counts = try read { try $0.knownCounts() }
-        caches.counts.withLock { $0.store(counts, readSince: cache.generation) }
-        return counts
+        try caches.counts.counts { try read { try $0.knownCounts() } }
     }
 
     /// Bytes of the database, its log of recent changes included.

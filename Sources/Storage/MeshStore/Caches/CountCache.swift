@@ -1,34 +1,52 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
+internal import MeshRules
+internal import Synchronization
 
 /// The number of known records in each scope, which transactions update without reading the logs.
-struct CountCache {
-    private(set) var counts: [Scope: UInt64]?
-    /// This changes with every transaction. A reader takes it before it opens its snapshot.
-    private(set) var generation: UInt64 = 0
-    private var isWriting: Bool = false
+final class CountCache: Sendable {
+    private struct State {
+        var counts: [Scope: UInt64]?
+        var generation: UInt64 = 0
+        var isWriting: Bool = false
+    }
 
-    mutating func beginTransaction() { isWriting = true }
+    private let state = Mutex(State())
 
-    /// - Parameter growth: nil if the transaction failed, or did more than extend logs.
-    mutating func endTransaction(growth: [Scope: UInt64]?) {
-        isWriting = false
-        guard let growth, counts != nil else { return invalidate() }
-        generation += 1
-        for (scope, count) in growth where count > 0 {
-            let sum = (counts?[scope] ?? 0).addingReportingOverflow(count)
-            counts?[scope] = sum.overflow ? .max : sum.partialValue
+    /// A load that overlaps a transaction is not cached, because it may or may not include it.
+    func counts(orLoad load: () throws -> [Scope: UInt64]) throws -> [Scope: UInt64] {
+        let before: State = state.withLock { $0 }
+        if let known = before.counts { return known }
+        let loaded: [Scope: UInt64] = try load()
+        state.withLock { state in
+            if !state.isWriting, state.generation == before.generation { state.counts = loaded }
+        }
+        return loaded
+    }
+
+    func beginTransaction() { state.withLock { $0.isWriting = true } }
+
+    /// Discards the counts unless the transaction has committed and only extended intact logs.
+    func endTransaction(_ result: Result<Committed, StoreError>) {
+        state.withLock { state in
+            state.isWriting = false
+            state.generation += 1
+            guard case .success(let committed) = result, committed.damage.isEmpty,
+                committed.conclusion.counts.damaged == 0,
+                let growth = committed.conclusion.growth.byScope
+            else { return state.counts = nil }
+            for (scope, count) in growth where count > 0 {
+                let sum = (state.counts?[scope] ?? 0).addingReportingOverflow(count)
+                state.counts?[scope] = sum.overflow ? .max : sum.partialValue
+            }
         }
     }
 
-    mutating func invalidate() {
-        generation += 1
-        counts = nil
-    }
-
-    /// Keeps what was read, unless it overlapped a transaction, which it may or may not include.
-    mutating func store(_ read: [Scope: UInt64], readSince start: UInt64) {
-        if !isWriting, start == generation { counts = read }
+    func invalidate() {
+        state.withLock { state in
+            state.generation += 1
+            state.counts = nil
+        }
     }
 }

@@ -12,7 +12,7 @@ final class ReadCaches: Sendable {
     let policies = Mutex(PolicyCache())
     /// Valid for one feed position, so it needs no invalidation.
     let bookmarks = Mutex(Bookmarks())
-    let counts = Mutex(CountCache())
+    let counts = CountCache()
     let derived: DerivedValues = DerivedValues()
     let watches: Watches = Watches()
 
@@ -34,7 +34,7 @@ final class ReadCaches: Sendable {
     /// Call after another process has committed.
     func invalidateAll() {
         invalidate(.unknown, policies: true)
-        counts.withLock { $0.invalidate() }
+        counts.invalidate()
     }
 }
 
