@@ -15,12 +15,16 @@ final class LogFrames {
 
     let watch: PageWatch
     var buffer = FrameBuffer()
+    private weak var index: WALIndex?
     /// Where the last header of a frame was written.
     private var lastHeader: Int64 = -1
     /// Pages that were written again, in a transaction that goes on: their sums come as it ends.
     private var isWithoutSum: Set<Int64> = []
 
-    init(_ watch: PageWatch) { self.watch = watch }
+    init(_ watch: PageWatch, index: WALIndex?) {
+        self.watch = watch
+        self.index = index
+    }
 
     /// Notes what was written to the log.
     func note(_ count: Int, at offset: Int64) {
@@ -58,10 +62,22 @@ final class LogFrames {
             let frame = UnsafeRawBufferPointer(rebasing: memory[lead...])
             target.copyMemory(from: Self.page(of: frame))
             let previous = Self.checksum(in: UnsafeRawBufferPointer(memory), at: 0)
-            if code != SQLITE_OK || Self.isIntact(frame, after: previous) { return code }
+            if code != SQLITE_OK { return code }
+            if Self.isIntact(frame, after: previous), !isStale(frame, at: header) { return code }
             watch.noteFailure()
             return SQLITE_CORRUPT
         }
+    }
+
+    /// Where the disk has dropped a write, a reused log holds other pages with valid checksums.
+    ///
+    /// Each reuse changes both words of the salt. A flipped bit in one of them harms no page.
+    private func isStale(_ frame: UnsafeRawBufferPointer, at offset: Int64) -> Bool {
+        guard let index, Int(offset) / Self.frameByteCount < index.frameCount,
+            let current = index.salt
+        else { return false }
+        let salt = frame.loadUnaligned(fromByteOffset: 8, as: (UInt32, UInt32).self)
+        return salt != (0, 0) && salt.0 != current.0 && salt.1 != current.1
     }
 
     private static func isIntact(

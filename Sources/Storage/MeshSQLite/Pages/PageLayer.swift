@@ -143,8 +143,9 @@ private func kind(_ name: UnsafePointer<CChar>?, _ flags: Int32) -> PageFile.Kin
         let watch = PageWatch.ofFile(String(cString: sqlite3_filename_database(name)))
     else { return .other }
     if flags & SQLITE_OPEN_MAIN_DB != 0 { return .pages(watch) }
-    let frames = LogFrames(watch)
-    handle(sqlite3_database_file_object(name))?.index.log = frames
+    let index: WALIndex? = handle(sqlite3_database_file_object(name))?.index
+    let frames = LogFrames(watch, index: index)
+    index?.log = frames
     return .log(frames)
 }
 

@@ -19,6 +19,7 @@ final class WALIndex {
     private static let writeLock: Int32 = 0
     private static let checkpointLock: Int32 = 1
     private static let frameCountOffset: Int = 16
+    private static let saltOffset: Int = 32
     /// The byte at which the marks of `readMarkLocks` begin.
     private static let marksOffset: Int = 104
     private static let unusedMark: UInt32 = .max
@@ -39,6 +40,11 @@ final class WALIndex {
     /// The number of committed frames in the log.
     var frameCount: Int {
         Int(header?.load(fromByteOffset: Self.frameCountOffset, as: UInt32.self) ?? 0)
+    }
+
+    /// The salt of the committed frames, in memory order. It cannot change while one is read.
+    var salt: (UInt32, UInt32)? {
+        header?.load(fromByteOffset: Self.saltOffset, as: (UInt32, UInt32).self)
     }
 
     /// Implements `xShmLock`. `below` passes the call to the layer below.

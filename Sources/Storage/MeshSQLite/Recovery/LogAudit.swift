@@ -23,7 +23,9 @@ struct LogAudit {
             isCorrupt = isTruncated
             return
         }
-        if isMarked, !log.isHeaderIntact, log.frames.isEmpty {
+        // A header is synced before its frames, so no interrupted commit explains a bad one.
+        let hasLostHeader: Bool = isMarked && !log.isHeaderIntact
+        if hasLostHeader, log.committed.isEmpty || Self.isRetired(log.salt, by: index) {
             (isCorrupt, isTruncated) = (true, true)
             return
         }
@@ -39,6 +41,7 @@ struct LogAudit {
         // A transaction starts after the previous one was synced, so only the last can be torn.
         isCorrupt = durable > accepted || committed[accepted...].count { $0.commitSize > 0 } > 1
         if !isCorrupt { isCorrupt = try Self.hasFlippedBit(committed[accepted...], in: log) }
+        if hasLostHeader { isCorrupt = true }
         guard isCorrupt else {
             frames = committed[..<accepted]
             return
@@ -47,6 +50,15 @@ struct LogAudit {
         frames = log.frames.prefix { $0.index < end }
         // A write spans several frames, so one missing frame leaves evidence in the others.
         isTruncated = end - frames.count > 1
+    }
+
+    /// Whether the log has been reused since `salt`, whose frames are then older than the database.
+    ///
+    /// Each reuse increments the first word. A new log starts at a random one.
+    private static func isRetired(_ salt: [UInt8], by index: [UInt8]?) -> Bool {
+        guard let index else { return false }
+        let reuses: UInt32 = UInt32(index.bigEndian(at: 32)) &- UInt32(salt.bigEndian(at: 0))
+        return reuses > 0 && reuses < 1 << 16
     }
 
     /// Whether the last transaction was written completely and has lost one bit since.
