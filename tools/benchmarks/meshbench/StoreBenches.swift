@@ -19,7 +19,7 @@ enum WriteBench {
         defer { bed.remove() }
         let store = try await store(bed, "a")
         let sealed = try await Self.store(bed, "b", seal: StorageSeal(Bed.key().seed))
-        let plain = try plawithWriter(bed)
+        let plain = try plainDatabase(bed)
         var figures: [String: [Double]] = [:]
         for run in 0..<runs {
             figures["durable_single_per_s", default: []].append(
@@ -109,7 +109,7 @@ enum WriteBench {
         }
     }
 
-    private static func plawithWriter(_ bed: Bed) throws -> DatabasePool {
+    private static func plainDatabase(_ bed: Bed) throws -> DatabasePool {
         let pool = try DatabasePool(path: "\(bed.directory)/plain", readerCount: 1)
         try pool.withWriter { db in
             try db.execute(sql: "PRAGMA synchronous = FULL")

@@ -6,7 +6,7 @@ internal import MeshSQL
 internal import MeshStore
 
 extension SQLValue {
-    /// A number that    /// A number that is below 2^63 wherever it comes from: sequences, places, positions.
+    /// A number that is below 2^63 wherever it comes from: sequences, places, positions.
     static func sequence(_ value: UInt64) -> SQLValue { .int(Int64(clamping: value)) }
     static func bits(_ value: UInt64) -> SQLValue { .int(Int64(bitPattern: value)) }
 
