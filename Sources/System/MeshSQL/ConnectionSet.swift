@@ -6,18 +6,10 @@ internal import Synchronization
 
 /// Opens up to `limit` equal connections on demand, and lends each to one thread at a time.
 final class ConnectionSet: Sendable {
-    /// Only the borrower uses `database`, and the set's lock protects `mustReleaseMemory`.
-    private final class Slot: @unchecked Sendable {
-        let database: Database
-        var mustReleaseMemory: Bool = false
-
-        init(_ database: Database) { self.database = database }
-    }
-
     private struct State {
-        var all: [Slot] = []
+        var all: [Connection] = []
         /// The last one to return is lent first, because its caches are warm.
-        var idle: [Slot] = []
+        var idle: [Connection] = []
         var isClosed: Bool = false
     }
 
@@ -35,9 +27,9 @@ final class ConnectionSet: Sendable {
     func lend<T>(_ body: (Database) throws -> T) throws -> T {
         permits.wait()
         defer { permits.signal() }
-        let slot: Slot = try take()
-        defer { giveBack(slot) }
-        return try body(slot.database)
+        let connection: Connection = try take()
+        defer { giveBack(connection) }
+        return try body(Database(borrowing: connection))
     }
 
     func openAll() throws {
@@ -46,44 +38,47 @@ final class ConnectionSet: Sendable {
     }
 
     func interrupt() {
-        state.withLock { for slot in $0.all { sqlite3_interrupt(slot.database.handle) } }
+        state.withLock { for connection in $0.all { sqlite3_interrupt(connection.handle) } }
     }
 
     func releaseMemory() {
         state.withLock { state in
-            for slot in state.all { slot.mustReleaseMemory = true }
+            for connection in state.all {
+                connection.mustReleaseMemory.store(true, ordering: .relaxed)
+            }
             state.idle.forEach(Self.releaseMemoryIfDue)
         }
     }
 
     /// Refuses new loans, waits for the current ones, and hands the connections over.
-    func drain() -> [Database] {
+    func drain() -> [Connection] {
         if state.withLock({ exchange(&$0.isClosed, with: true) }) { return [] }
         for _ in 0..<limit { permits.wait() }
         defer { for _ in 0..<limit { permits.signal() } }
-        let slots: [Slot] = state.withLock { exchange(&$0, with: State(isClosed: true)).all }
-        return slots.map { $0.database }
+        return state.withLock { exchange(&$0, with: State(isClosed: true)).all }
     }
 
-    private func take() throws -> Slot {
-        let idle: Slot? = try state.withLock { state in
+    private func take() throws -> Connection {
+        let idle: Connection? = try state.withLock { state in
             if state.isClosed { throw options.mapError(.closed) }
             return state.idle.popLast()
         }
         if let idle { return idle }
-        let slot = Slot(try Database(path: path, options: options))
-        state.withLock { $0.all.append(slot) }
-        return slot
+        let connection = try Database(path: path, options: options).connection
+        state.withLock { $0.all.append(connection) }
+        return connection
     }
 
-    private func giveBack(_ slot: Slot) {
+    private func giveBack(_ connection: Connection) {
         state.withLock { state in
-            Self.releaseMemoryIfDue(slot)
-            state.idle.append(slot)
+            Self.releaseMemoryIfDue(connection)
+            state.idle.append(connection)
         }
     }
 
-    private static func releaseMemoryIfDue(_ slot: Slot) {
-        if exchange(&slot.mustReleaseMemory, with: false) { slot.database.releaseMemory() }
+    private static func releaseMemoryIfDue(_ connection: Connection) {
+        if connection.mustReleaseMemory.exchange(false, ordering: .relaxed) {
+            sqlite3_db_release_memory(connection.handle)
+        }
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CSQLite
+internal import Synchronization
 
 /// A connection to SQLite, for one thread at a time. `DatabasePool` shares connections.
 public final class Database {
@@ -32,21 +33,28 @@ public final class Database {
     /// The path of a database that has no file.
     public static let inMemory: String = ":memory:"
 
+    let connection: Connection
+
     /// The connection for SQLite's C interface; nil after `close`.
-    public private(set) var handle: OpaquePointer?
+    public var handle: OpaquePointer? { connection.handle }
     /// The options that the connection was opened with.
-    public let options: Options
+    public var options: Options { connection.options }
     /// What the connection's user keeps from one loan to the next.
-    public var context: AnyObject?
-    private var statements = StatementCache()
+    public var context: (any Sendable)? {
+        get { connection.context.withLock { $0 } }
+        set { connection.context.withLock { $0 = newValue } }
+    }
+
+    init(borrowing connection: Connection) { self.connection = connection }
 
     /// Opens or creates a database, and fails if its schema cannot be read.
     public init(path: String, options: Options = Options()) throws {
-        self.options = options
+        var handle: OpaquePointer?
         let access: Int32 =
             options.isReadOnly ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
         let code = sqlite3_open_v2(
             path, &handle, access | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_URI, nil)
+        connection = Connection(owning: handle, options: options)
         try check(code == SQLITE_OK ? code : sqlite3_extended_errcode(handle))
         try check(sqlite3_extended_result_codes(handle, 1))
         try check(sqlite3_busy_timeout(handle, options.busyTimeoutMilliseconds))
@@ -57,13 +65,8 @@ public final class Database {
         try readSchema()
     }
 
-    deinit { close() }
-
     /// Rolls back an open transaction. Later statements throw `SQLError.closed`.
-    public func close() {
-        statements = StatementCache()
-        sqlite3_close_v2(exchange(&handle, with: nil))
-    }
+    public func close() { connection.close() }
 
     /// The number of rows that the last INSERT, UPDATE or DELETE changed.
     public var changesCount: Int { handle.map { Int(sqlite3_changes($0)) } ?? 0 }
@@ -91,11 +94,9 @@ public final class Database {
         // spare, because a null pointer binds NULL.
         let byteCount: Int = values.reduce(1) { $0 + $1.byteCount }
         try withUnsafeTemporaryAllocation(byteCount: byteCount, alignment: 1) { memory in
-            statement.isRunning = true
             defer {
                 sqlite3_reset(statement.handle)
                 sqlite3_clear_bindings(statement.handle)
-                statement.isRunning = false
             }
             var free = memory
             for index in values.indices {
@@ -132,7 +133,7 @@ public final class Database {
 
     private func readSchema() throws { try execute(sql: "SELECT * FROM sqlite_master LIMIT 1") }
 
-    private func step(_ statement: OpaquePointer, visit: (SQLRow) throws -> Bool) throws {
+    private func step(_ statement: OpaquePointer?, visit: (SQLRow) throws -> Bool) throws {
         repeat {
             let code: Int32 = sqlite3_step(statement)
             if code == SQLITE_DONE { return }
@@ -143,11 +144,10 @@ public final class Database {
     }
 
     private func cachedStatement(_ sql: String) throws -> Statement {
-        var text: String = sql
-        let cached = text.withUTF8 { statements.idleStatement(for: UnsafeRawBufferPointer($0)) }
+        let cached: Statement? = connection.statements.withLock { $0.idleStatement(for: sql) }
         if let cached { return cached }
         let statement: Statement = try prepare(sql)
-        statements.insert(statement)
+        connection.statements.withLock { $0.insert(statement) }
         return statement
     }
 

@@ -28,7 +28,7 @@ public final class DatabasePool: Sendable {
     }
 
     /// The writer closes last here, so SQLite checkpoints the log and removes it.
-    deinit { for database in readers.drain() + writer.drain() { database.close() } }
+    deinit { for connection in readers.drain() + writer.drain() { connection.close() } }
 
     /// Opens every reader now. Later, that could block on a frozen file system or fail for lack of
     /// descriptors.
@@ -60,7 +60,7 @@ public final class DatabasePool: Sendable {
     ///
     /// The writer closes first. While a reader is open, that leaves the files as they are.
     public func close() {
-        let reading: [Database] = readers.drain()
-        for database in writer.drain() + reading { database.close() }
+        let reading: [Connection] = readers.drain()
+        for connection in writer.drain() + reading { connection.close() }
     }
 }

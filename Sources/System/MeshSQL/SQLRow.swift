@@ -6,7 +6,7 @@ internal import CSQLite
 ///
 /// SQLite converts a column of another type, so a corrupt row causes no trap.
 public struct SQLRow {
-    let statement: OpaquePointer
+    let statement: OpaquePointer?
 
     /// The number of columns.
     public var count: Int32 { sqlite3_column_count(statement) }

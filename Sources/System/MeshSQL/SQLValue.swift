@@ -25,7 +25,7 @@ public enum SQLValue: Hashable, Sendable {
 
     /// Copies the bytes to the start of `free`, which must last until the statement is reset.
     func bind(
-        at index: Int32, of statement: OpaquePointer, in free: inout UnsafeMutableRawBufferPointer
+        at index: Int32, of statement: OpaquePointer?, in free: inout UnsafeMutableRawBufferPointer
     ) -> Int32 {
         let start = free.baseAddress?.assumingMemoryBound(to: CChar.self)
         func put(_ bytes: UnsafeRawBufferPointer) -> Int32 {

@@ -2,15 +2,20 @@
 
 internal import CSQLite
 internal import Glibc
+internal import Synchronization
 
 /// A prepared statement. One that is evicted while it runs lasts until it ends.
-final class Statement {
-    let handle: OpaquePointer
+final class Statement: Sendable {
     let text: [UInt8]
-    var isRunning: Bool = false
-    var lastUse: UInt64 = 0
+    let lastUse = Atomic<UInt64>(0)
+    private let address: UInt
 
-    init(_ handle: OpaquePointer, text: [UInt8]) { (self.handle, self.text) = (handle, text) }
+    init(_ handle: OpaquePointer, text: [UInt8]) {
+        (address, self.text) = (UInt(bitPattern: handle), text)
+    }
+
+    var handle: OpaquePointer? { OpaquePointer(bitPattern: address) }
+    var isRunning: Bool { sqlite3_stmt_busy(handle) != 0 }
 
     deinit { sqlite3_finalize(handle) }
 }
@@ -27,7 +32,12 @@ struct StatementCache {
     private var clock: UInt64 = 0
 
     /// Skips a running statement, because a visitor of its rows may run the same text again.
-    mutating func idleStatement(for text: UnsafeRawBufferPointer) -> Statement? {
+    mutating func idleStatement(for sql: String) -> Statement? {
+        var text: String = sql
+        return text.withUTF8 { idleStatement(for: UnsafeRawBufferPointer($0)) }
+    }
+
+    private mutating func idleStatement(for text: UnsafeRawBufferPointer) -> Statement? {
         guard let found = statements[Self.hash(text)], !found.isRunning,
             found.text.count == text.count, let start = text.baseAddress,
             memcmp(found.text, start, text.count) == 0
@@ -44,7 +54,10 @@ struct StatementCache {
         statements[key] = statement
         textByteCount += statement.text.count
         while statements.count > Self.statementsMax || textByteCount > Self.textBytesMax,
-            let oldest = statements.min(by: { $0.value.lastUse < $1.value.lastUse })
+            let oldest = statements.min(by: {
+                $0.value.lastUse.load(ordering: .relaxed)
+                    < $1.value.lastUse.load(ordering: .relaxed)
+            })
         {
             remove(oldest.key)
         }
@@ -52,7 +65,7 @@ struct StatementCache {
 
     private mutating func touch(_ statement: Statement) {
         clock += 1
-        statement.lastUse = clock
+        statement.lastUse.store(clock, ordering: .relaxed)
     }
 
     private mutating func remove(_ key: UInt64) {

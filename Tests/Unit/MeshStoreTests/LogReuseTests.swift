@@ -2,6 +2,7 @@
 
 import Foundation
 import MeshCore
+import MeshReplication
 import MeshSQL
 import MeshSQLite
 import MeshStore
@@ -17,7 +18,7 @@ extension RecoveringStore {
     /// A server whose log has been checkpointed and has room for many commits.
     private func recycled() async throws -> MenuServer {
         let server = try await MenuServer()
-        try await server.write(.put, 0..<20, size: 50_000)
+        try await server.write(.put, 0..<20, size: 40_000)
         try server.store.consult { _ in }
         try server.storage.idle(seconds: 60)
         return server

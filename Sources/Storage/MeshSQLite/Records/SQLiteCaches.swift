@@ -11,7 +11,7 @@ internal import MeshStore
 final class SQLiteCaches {
     /// What stays true once it is committed: no scope is deleted, and no number is assigned twice.
     /// An author's number is not among it, because a deleted author may return under a new one.
-    private final class Names {
+    private struct Names {
         var scopeIDs: [Scope: Int64] = [:]
         var scopes: [Int64: Scope] = [:]
         var authors: [Int64: Author] = [:]
@@ -19,19 +19,22 @@ final class SQLiteCaches {
         var isFull: Bool { max(scopes.count, authors.count) > StoreLimits.cached }
     }
 
-    private var names: Names
+    private var names = Names()
+    private let reader: Database?
     private var authors: [Author: Int64] = [:]
     var families = FamilyCache()
     /// How much is kept of each share of superseded records; nil as long as nobody has asked.
     var undoShares: [UndoShare: UndoUsage]?
 
-    init() { names = Names() }
+    init() { reader = nil }
 
     /// Starts with the names that a reading connection saw in its earlier snapshots.
     init(reader db: Database) {
-        names = (db.context as? Names).flatMap { $0.isFull ? nil : $0 } ?? Names()
-        db.context = names
+        reader = db
+        if let known = exchange(&db.context, with: nil) as? Names, !known.isFull { names = known }
     }
+
+    deinit { reader?.context = names }
 
     /// Forgets everything that a rollback may have undone.
     func forget() {

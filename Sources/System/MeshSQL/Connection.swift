@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CSQLite
+internal import Synchronization
+
+/// The state of a connection, which moves between threads from one loan to the next.
+///
+/// SQLite does not lock it. Statements run only through a `Database`, which is not `Sendable`.
+final class Connection: Sendable {
+    let options: Database.Options
+    let statements = Mutex(StatementCache())
+    let context = Mutex<(any Sendable)?>(nil)
+    let mustReleaseMemory = Atomic<Bool>(false)
+    private let address: Atomic<UInt>
+
+    init(owning handle: OpaquePointer?, options: Database.Options) {
+        self.options = options
+        address = Atomic(UInt(bitPattern: handle))
+    }
+
+    deinit { close() }
+
+    var handle: OpaquePointer? { OpaquePointer(bitPattern: address.load(ordering: .relaxed)) }
+
+    func close() {
+        statements.withLock { $0 = StatementCache() }
+        sqlite3_close_v2(OpaquePointer(bitPattern: address.exchange(0, ordering: .relaxed)))
+    }
+}
