@@ -374,6 +374,7 @@ package struct Engine {
         keepAlive.add(link, now: now)
         replicator.add(link, links: links, now: now, &out)
         acknowledger.linkUp(link.node)
+        delivery.add(link)
         admit(link.certificate, now)
         membership.keyed(link.node, sends: nil, receives: origin.datagramKey)
         roster.sendRevocations(to: link, membership: membership, &out)

@@ -107,6 +107,15 @@ import Testing
         }
     }
 
+    @Test func `are asked about as soon as a neighbour links after a crash`() {
+        var bench = Bench(own)
+        let stored = StoredDelivery(write.log, confirmed: 2, frontier: 5, age: .seconds(200))
+        _ = bench.give(.recalledDelivery([stored]))
+        _ = bench.wait(0.2)
+        let (near, _) = bench.link(neighbour, dialled: true, wireVersion: 2)
+        #expect(positions(bench.wait(0.2), to: near) == [2])
+    }
+
     @Test func `are not confirmed by a server of another site`() {
         var bench = Bench(own)
         let other = mesh.identity("c", site: "s2").certificate

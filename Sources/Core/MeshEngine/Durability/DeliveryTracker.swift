@@ -29,6 +29,8 @@ struct DeliveryPolling {
         return true
     }
 
+    mutating func expedite() { lastPoll = nil }
+
     /// At most `limit` of `logs`; successive polls cover all of them.
     func page(of logs: [LogName], limit: Int) -> [LogName] {
         let pages = max(1, (logs.count + limit - 1) / limit)
@@ -70,6 +72,9 @@ struct DeliveryTracker {
         if let link = links.link(to: gateway) { return link.peer.wireVersion != 1 }
         return reports.all[gateway].map { $0.report.content.wireVersion != nil } ?? true
     }
+
+    /// A neighbour is asked at the next tick, because it knows what a crash here has forgotten.
+    mutating func add(_ link: Link) { if link.isSameSite { polling.expedite() } }
 
     mutating func remove(_ id: LinkID) { frontiersAtRound[id] = nil }
 
