@@ -7,21 +7,26 @@ internal import Glibc
 /// the memory of that hour.
 ///
 /// As it comes, glibc has eight heaps a core, and takes ever larger pieces from them instead of
-/// from the system. A million records through HTTP left 17 MiB of such heaps in pieces; as it is
-/// told here, 5 MiB. Other C libraries are left as they are.
+/// from the system. Those heaps stay fragmented. Other C libraries are left as they are.
 package enum Allocator {
     // Names of mallopt(3), in no module of Swift's.
+    private static let trimThreshold: CInt = -1
+    private static let topPad: CInt = -2
     private static let mmapThreshold: CInt = -3
     private static let arenaMax: CInt = -8
 
     /// Pieces above this come from the system, and go back to it at once.
     private static let largeByteCount: CInt = 128 << 10
+    /// A heap keeps this much free. With less, each large batch faults its memory in again.
+    private static let spareByteCount: CInt = 2 << 20
 
     /// Sets the allocator up; to be called before there are threads.
     package static func configure() {
         typealias Option = @convention(c) (CInt, CInt) -> CInt
         guard let option = function("mallopt", as: Option.self) else { return }
         _ = option(mmapThreshold, largeByteCount)
+        _ = option(topPad, spareByteCount)
+        _ = option(trimThreshold, 2 * spareByteCount)
         _ = option(arenaMax, CInt(clamping: ProcessInfo.processInfo.activeProcessorCount))
     }
 
