@@ -2,8 +2,10 @@
 """Idempotency keys survive the step between schemas 12 and 13, in both directions."""
 
 import os
+import shutil
 import signal
 import sqlite3
+import subprocess
 import unittest
 from contextlib import closing
 from pathlib import Path
@@ -54,3 +56,24 @@ class Downgrade(unittest.TestCase):
         self.server.stop(signal.SIGKILL)
         (self.server.data / "mesh.sqlite-wal").unlink()
         self.assertIn("start this version once", self.server.ctl("downgrade", check=False).stderr)
+
+    def test_the_schema_stays_while_space_is_short(self):
+        server = self.server
+        self.write_and_retry_all()
+        server.stop()
+        copy = shutil.copytree(server.data, self.sandbox.path / "copy")
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=16m,mode=700", "tmpfs", server.data]).returncode:
+            self.skipTest("mounting a small disk needs root")
+        self.addCleanup(subprocess.run, ["umount", "--lazy", str(server.data)], check=True)
+        shutil.copytree(copy, server.data, dirs_exist_ok=True)
+        filler = server.data / "filler"
+        filler.write_bytes(bytes(7 << 20))
+        self.assertIn("MiB of free space", server.ctl("downgrade", check=False).stderr)
+        filler.unlink()
+        self.assertIn("from schema 13 to 12", server.ctl("downgrade").stdout)
+        for taken, schema in ((7 << 20, (12, 1)), (0, (13, 0))):
+            filler.write_bytes(bytes(taken))
+            server.start("--store-volatile")
+            self.write_and_retry_all()
+            self.assertEqual(server.stop(), 0)
+            self.assertEqual(self.version_and_index_count(), schema)

@@ -59,7 +59,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 try DatabasePool(
                     path: path, readerCount: 12, options: Schema.options(isReadOnly: isReadOnly))
             }
-            try Schema.prepare(pool, history)
+            try Schema.prepare(pool, history, path: path)
             try self.seal.match(pool, path)
             ballast.keep()
             self.trust = trust

@@ -86,7 +86,7 @@ enum Schema {
     }
 
     /// Makes commits durable and brings the schema up to date.
-    static func prepare(_ pool: DatabasePool, _ history: SchemaHistory) throws {
+    static func prepare(_ pool: DatabasePool, _ history: SchemaHistory, path: String) throws {
         let found = try pool.look { try $0.integer("PRAGMA user_version") }
         try history.check(found)
         if pool.isReadOnly {
@@ -104,6 +104,8 @@ enum Schema {
                 throw StoreError.unusable("the first page of the database is corrupt")
             }
         }
+        let reserve = SpaceReserve(files: DatabaseFiles(database: path, disk: LocalDisk()))
+        if found < history.latest, history.isUsable(found), !reserve.allowsSchemaChange { return }
         try history.migrate(pool, from: found)
     }
 }

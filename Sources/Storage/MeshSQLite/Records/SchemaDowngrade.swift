@@ -18,6 +18,12 @@ extension DataDirectory {
             throw StoreError.unusable(
                 "\(database) is corrupt (\(cause)); start this version once to rebuild it")
         }
+        let version = try SchemaProbe.version(at: database, history: .released, on: files.disk)
+        let reserve = SpaceReserve(files: files)
+        guard version == Schema.baseline || reserve.allowsSchemaChange else {
+            throw StoreError.unusable(
+                "the downgrade needs \(reserve.spaceForSchemaChange >> 20 + 1) MiB of free space")
+        }
         try files.disk.remove(files.logMarker)
         let found: Int = try SQLiteRestore.open(database, SchemaHistory.released.revertToBaseline)
         return (found, Schema.baseline)

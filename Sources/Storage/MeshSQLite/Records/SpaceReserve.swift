@@ -42,6 +42,13 @@ struct SpaceReserve {
     var isScarce: Bool { files.freeSpace < Self.ampleSpace }
     var isLogTooLong: Bool { files.logSize > Self.logBytesMax }
 
+    /// The free space for dropping or building an index, in the log and in the database file.
+    ///
+    /// An attempt that fails leaves the log filling the disk, and no checkpoint can then shorten it
+    /// if the database has to grow.
+    var spaceForSchemaChange: Int { min(2 * files.spaceForRebuild, Self.plentifulSpace) }
+    var allowsSchemaChange: Bool { files.freeSpace >= spaceForSchemaChange }
+
     /// Whether the disk has space for the pages that a checkpoint adds to the database file.
     func allowsCheckpoint(_ db: Database) throws -> Bool { try growth(db) <= files.freeSpace }
 
