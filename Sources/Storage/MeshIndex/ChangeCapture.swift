@@ -7,34 +7,41 @@ internal import MeshSQL
 
 /// Collects the rows that one transaction replaces in a namespace, for the index's observer.
 struct ChangeCapture {
+    /// A page of the feed limits the size of the new rows, but not that of the replaced ones.
+    private static let weightMax: Int = 20_000
+
     private let namespace: String
     private let tables: IndexTables
     private let observer: (any IndexObserver)?
-    private let isObserved: Bool
+    private var isCapturing: Bool
+    private var weight: Int = 0
     private var changes: [IndexChange] = []
 
     init(of namespace: String, _ tables: IndexTables, for observer: (any IndexObserver)?) {
         (self.namespace, self.tables, self.observer) = (namespace, tables, observer)
-        isObserved = observer?.observes(namespace) ?? false
+        isCapturing = observer?.observes(namespace) ?? false
     }
 
     mutating func record(
         _ key: RecordKey, in scope: Scope, of db: Database, around write: () throws -> Void
     ) throws {
-        guard isObserved else { return try write() }
+        guard isCapturing else { return try write() }
         let key: String = "\(key)"
         let site: String = if case .site(let name) = scope.audience { name } else { "" }
         let before: [IndexedRow] = try rows(of: key, at: site, in: db)
         try write()
         let after: [IndexedRow] = try rows(of: key, at: site, in: db)
-        changes.append(IndexChange(key: key, site: site, before: before, after: after))
+        let change = IndexChange(key: key, site: site, before: before, after: after)
+        changes.append(change)
+        weight += change.weight
+        if weight > Self.weightMax { (isCapturing, changes) = (false, []) }
     }
 
     /// Call this after the commit.
     func report() {
         guard let observer else { return }
-        // The first query may have arrived during the transaction.
-        guard isObserved else { return observer.indexReplaced(namespace) }
+        // The rows were too large, or the first query may have arrived during the transaction.
+        guard isCapturing else { return observer.indexReplaced(namespace) }
         let collator = Collator(locale: tables.definition.locale)
         observer.indexChanged(
             changes, in: namespace, matcher: RowMatcher(collate: collator.compare))

@@ -216,6 +216,17 @@ class Runs(Fixture):
 
         eventually(is_released, "the result to go with its last subscriber")
 
+    def test_a_query_runs_if_a_write_is_too_large_to_test(self):
+        costly = self.live({"selector": {"$nor": [{"n": {"$in": list(range(200))}}]}})
+        cheap = self.live("items?n=eq.500")
+        for count, queries in ((100, 1), (21_000, 2)):
+            before = self.metric("live_query_runs_total")
+            self.write("PUT", f"items/{count}", {"n": 1, "a": [1] * count})
+            eventually(lambda n=before + queries: self.metric("live_query_runs_total") >= n, "the runs")
+        self.write("PUT", "items/a", {"n": 500})
+        for live in (costly, cheap):
+            live.expect("a")
+
     def test_queries_that_differ_only_in_normalization_share_nothing(self):
         composed, decomposed = (self.live({"selector": {"t": text}}) for text in ("é", "e\u0301"))
         self.write("PUT", "items/one", {"t": "é"})
@@ -278,6 +289,14 @@ class Removals(Fixture):
 
 
 class Feeds(Fixture):
+    def test_a_long_prefix_selects_exactly(self):
+        stem = "k" * 100
+        feed = Stream(self, self.server, f"/v1/changes?namespace=items&prefix={stem}b")
+        for end in "ab":
+            self.write("PUT", f"items/{stem}{end}", {})
+        first = next(line for line in islice(feed.response, 3) if b'"key"' in line)
+        self.assertEqual(json.loads(first)["key"], stem + "b")
+
     def test_a_feed_skips_only_what_it_does_not_select(self):
         plain = Stream(self, self.server, "/v1/changes?namespace=items&site=hq&prefix=a")
         paged = Stream(self, self.server, "/v1/changes", {"sites": ["hq"], "prefix": "a", "follow": True})

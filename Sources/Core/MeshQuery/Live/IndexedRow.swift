@@ -13,6 +13,8 @@ package struct IndexedRow: Sendable {
         }
     }
 
+    private static let bytesPerWeight: Int = 64
+
     /// The paths of an element's fields begin at the element.
     package var fields: [FieldPath: Field] = [:]
     package var lists: [[String]: [IndexedRow]] = [:]
@@ -27,6 +29,22 @@ package struct IndexedRow: Sendable {
         isRecord = true
         fields[.key] = Field(Cell(.text(key), .plain), kind: .text)
         fields[.site] = Field(Cell(.text(site), .plain), kind: .text)
+    }
+
+    /// The size of its largest field, list or searched text, counted in short values.
+    fileprivate var weight: Int {
+        func size(_ cell: Cell) -> Int {
+            guard case .text(let text) = cell.value else { return 1 }
+            return 1 + text.utf8.count / Self.bytesPerWeight
+        }
+        var largest: Int = texts.reduce(0) { $0 + $1.count } / Self.bytesPerWeight
+        for field in fields.values {
+            largest = max(largest, field.members.reduce(size(field.cell)) { $0 + size($1) })
+        }
+        for elements in lists.values {
+            largest = max(largest, elements.reduce(0) { $0 + $1.weight })
+        }
+        return largest
     }
 
     /// Every cell, with the path that an index definition gives it.
@@ -60,10 +78,13 @@ package struct IndexChange: Sendable {
     let changedCounts: Set<ShapeCount>
     /// Relevance depends on the text of all records, not only on that of the matches.
     let changesRanks: Bool
+    /// The most work that one comparison with these rows takes, counted in short values.
+    package let weight: Int
 
     package init(key: String, site: String, before: [IndexedRow], after: [IndexedRow]) {
         (self.key, self.site, self.before, self.after) = (key, site, before, after)
         changesRanks = before.map(\.texts) != after.map(\.texts)
+        weight = (before + after).reduce(0) { $0 + $1.weight }
         var differences: [ShapeCount: Int] = [:]
         for (rows, step) in [(before, -1), (after, 1)] {
             for row in rows {

@@ -2,6 +2,9 @@
 
 /// Finds the entries whose prefix a key has, with one lookup for each length of prefix in use.
 package struct PrefixTable: Sendable {
+    /// Callers cut prefixes to this length, which bounds the hashing and only adds candidates.
+    package static let bytesMax: Int = 64
+
     private var byLength: [Int: [ArraySlice<UInt8>: Set<Int>]] = [:]
 
     package init() {}

@@ -18,7 +18,6 @@ package struct QueryDirectory: Sendable {
     }
 
     private static let termsMax: Int = 256
-    private static let prefixBytesMax: Int = 64
     private static let everyRow = Term(heading: .text(.key))
     /// An operand is filed as each type, so the directory is valid under any index definition.
     private static let kinds: [IndexDefinition.Kind] = [.any, .number, .text, .boolean]
@@ -95,7 +94,7 @@ package struct QueryDirectory: Sendable {
             let path = FieldPath(list: list ?? relative.list, names: relative.names)
             switch test {
             case .begins(let text):
-                let prefix: [UInt8] = Array(text.utf8.prefix(Self.prefixBytesMax))
+                let prefix: [UInt8] = Array(text.utf8.prefix(PrefixTable.bytesMax))
                 terms = [Term(heading: .text(path), prefix: prefix)]
             case .equals, .among:
                 let cells: [Cell] = test.operands.flatMap { operand in

@@ -15,8 +15,12 @@ package struct QueryFootprint: Sendable {
 
     /// Looking for more of a word would cost more than it saves.
     private static let wordBytesMax: Int = 32
+    /// Matching delays every reader of the index, so beyond this much work the query runs instead.
+    private static let workMax: Int = 10_000
 
     package let query: Query
+    /// The total weight of the changes in one update that are worth testing against the query.
+    package let weightMax: Int
     /// The counts that its warnings report, by namespace. They cover records that do not match.
     let counts: [String: Set<ShapeCount>]
     private let words: [ArraySlice<UInt8>]
@@ -28,6 +32,17 @@ package struct QueryFootprint: Sendable {
         var uses: [String: [FieldUse]] = [query.namespace: query.uses]
         if let join = query.join { uses[join.namespace, default: []] += join.condition.uses }
         counts = uses.mapValues { Set($0.flatMap(Self.counts(reportedFor:))) }
+        let count: Int = uses.values.joined().reduce(words.count) { $0 + Self.comparisons(in: $1) }
+        weightMax = Self.workMax / max(1, count)
+    }
+
+    private static func comparisons(in use: FieldUse) -> Int {
+        guard let test: Test = use.test else { return 1 }
+        switch test {
+        case .matches(let pattern, _): return 1 + pattern.utf8.count
+        case .contains(let pattern): return 1 + pattern.text.utf8.count
+        default: return max(1, test.operands.count)
+        }
     }
 
     private static func counts(reportedFor use: FieldUse) -> [ShapeCount] {

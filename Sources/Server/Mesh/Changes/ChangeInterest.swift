@@ -86,7 +86,7 @@ struct InterestTable {
                 topics.append(.shared(namespace: namespace))
                 for site in sites { topics.append(.perSite(namespace: namespace, site: site)) }
             }
-            return (topics, prefix)
+            return (topics, Array(prefix.prefix(PrefixTable.bytesMax)))
         }
     }
 }

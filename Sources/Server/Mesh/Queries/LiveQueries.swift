@@ -24,10 +24,10 @@ final class LiveQueries: IndexObserver {
             let footprint = try QueryFootprint(query)
             let subscription = try owner.hub.subscribe(to: .nothing)
             (self.owner, self.subscription) = (owner, subscription)
-            (entry, shared) = owner.registry.withLock { $0.add(subscription.id, to: footprint) }
+            (entry, shared) = owner.editRegistry { $0.add(subscription.id, to: footprint) }
         }
 
-        deinit { owner.registry.withLock { $0.remove(subscription.id, from: entry) } }
+        deinit { owner.editRegistry { $0.remove(subscription.id, from: entry) } }
 
         /// Waits for the disk, but not for an index that is being built.
         func result(from index: FieldIndex) throws -> LiveResult {
@@ -50,6 +50,8 @@ final class LiveQueries: IndexObserver {
 
     private let hub: ChangeHub
     private let registry: Mutex<LiveRegistry> = Mutex(LiveRegistry())
+    /// The registry's namespaces have their own lock, so no write waits while a query is filed.
+    private let observed: Mutex<Set<String>> = Mutex([])
     private let updates = AsyncStream.makeStream(
         of: Void.self, bufferingPolicy: .bufferingNewest(1))
     private let lastRequest: Mutex<FeedPosition> = Mutex(.beginning)
@@ -70,9 +72,18 @@ final class LiveQueries: IndexObserver {
         ]
     }
 
+    private func editRegistry<Value: Sendable>(_ edit: (inout LiveRegistry) -> Value) -> Value {
+        registry.withLock { registry in
+            let value: Value = edit(&registry)
+            let namespaces: Set<String> = Set(registry.directories.keys)
+            observed.withLock { $0 = namespaces }
+            return value
+        }
+    }
+
     /// The store's writer calls this after each transaction.
     func notify(_ news: FeedNews) {
-        guard registry.withLock({ !$0.entries.isEmpty }) else { return }
+        guard observed.withLock({ !$0.isEmpty }) else { return }
         let scopes: Set<Scope> = news.touched.scopes
         if news.touched.areUnknown
             || scopes.contains(where: { Self.definitions.contains($0.namespace) })
@@ -97,19 +108,21 @@ final class LiveQueries: IndexObserver {
         }
     }
 
-    func observes(_ namespace: String) -> Bool {
-        registry.withLock { $0.directories[namespace] != nil }
-    }
+    func observes(_ namespace: String) -> Bool { observed.withLock { $0.contains(namespace) } }
 
     func indexChanged(_ changes: [IndexChange], in namespace: String, matcher: RowMatcher) {
-        // The writer takes this lock too, so the matching works on a copy.
+        // Subscribers take this lock too, so the matching works on a copy.
         let known: LiveRegistry = registry.withLock { $0 }
         var affected: [Int] = []
+        var weights: [Int: Int] = [:]
         for change in changes {
             for id in known.directories[namespace]?.candidates(for: change) ?? [] {
                 guard let shared = known.entries[id]?.shared else { continue }
+                let weight: Int = weights[id, default: 0] + change.weight
+                weights[id] = weight
                 let isAffected: Bool = shared.invalidate { page in
-                    shared.footprint.isAffected(
+                    if weight > shared.footprint.weightMax { return true }
+                    return shared.footprint.isAffected(
                         by: change, in: namespace, page: page, matcher: matcher)
                 }
                 if isAffected { affected.append(id) }
