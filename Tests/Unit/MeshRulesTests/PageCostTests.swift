@@ -89,6 +89,14 @@ import Testing
         return decision
     }
 
+    @Test func `builds ever more rarely for queries that keep changing`() {
+        var policy = CompositePolicy()
+        let builds: [Int] = (1...200).filter { _ in
+            (miss(&policy, steps: CompositePolicy.replacementSteps) ?? .skip) != .skip
+        }
+        #expect((7...8).contains(builds.count), "\(builds)")
+    }
+
     @Test(arguments: [0, 1])
     func `replaces only an unused index, once that pays`(unused: Int) {
         var policy = CompositePolicy()

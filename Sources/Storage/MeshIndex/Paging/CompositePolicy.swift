@@ -2,12 +2,13 @@
 
 /// Decides which composite indexes a namespace has, from the cost of its pages.
 ///
-/// A free slot goes to the first expensive page. After that an index must first be missed for about
-/// as many steps as the largest build takes, so clients cannot keep a server building indexes.
+/// A free slot goes to the first expensive page. After that an index must first be missed for a
+/// number of steps, which doubles with each replacement, so that rotating queries cause few builds.
 package struct CompositePolicy: Sendable {
     /// Each index adds one B-tree entry to each record.
     package static let indexesMax = 8
     package static let replacementSteps = 10_000_000
+    private static let thresholdMax = 64 * replacementSteps
     private static let candidatesMax = 64
 
     package enum Decision: Equatable {
@@ -26,6 +27,7 @@ package struct CompositePolicy: Sendable {
     private var candidates: [String: Candidate] = [:]
     private var pending: Candidate?
     private var isEager = true
+    private var threshold: Int = CompositePolicy.replacementSteps
 
     package init() {}
 
@@ -39,7 +41,7 @@ package struct CompositePolicy: Sendable {
         clock += 1
         var candidate: Candidate = candidates.removeValue(forKey: name) ?? Candidate(since: clock)
         candidate.excessSteps += excessSteps
-        if pending == nil, isEager || candidate.excessSteps >= Self.replacementSteps {
+        if pending == nil, isEager || candidate.excessSteps >= threshold {
             pending = candidate
             return true
         }
@@ -56,10 +58,11 @@ package struct CompositePolicy: Sendable {
     package mutating func decide(existing: [String]) -> Decision {
         lastUses = lastUses.filter { existing.contains($0.key) }
         if existing.count < Self.indexesMax { return .build(replacing: nil) }
-        guard let pending, pending.excessSteps >= Self.replacementSteps,
+        guard let pending, pending.excessSteps >= threshold,
             let oldest = existing.min(by: { lastUses[$0, default: 0] < lastUses[$1, default: 0] }),
             lastUses[oldest, default: 0] < pending.since
         else { return .skip }
+        threshold = min(2 * threshold, Self.thresholdMax)
         return .build(replacing: oldest)
     }
 
