@@ -11,7 +11,8 @@ internal import Synchronization
 /// lacks either is not cached.
 final class ReplayCache: Sendable {
     private static let bytesMax: Int = 16 << 20
-    /// The cache is emptied this long after its first entry, so an idle server returns the memory,
+    private static let sightingsMax: Int = 32_768
+    /// The cache is emptied this long after its first use, so an idle server frees the memory,
     /// and erased values and revoked secrets do not stay in it.
     private static let lifetime: TimeAmount = .seconds(60)
 
@@ -40,6 +41,8 @@ final class ReplayCache: Sendable {
         /// The keys of `entries`, from which victims are drawn.
         var keys: [Int] = []
         var size: Int = 0
+        /// The keys of recent requests, whether cached or not.
+        var sightings: Set<Int> = []
         var hasTimer: Bool = false
     }
 
@@ -67,12 +70,16 @@ final class ReplayCache: Sendable {
         guard let bytes = request.head.cacheKey, let isCurrent = response.isCurrent,
             encoded.remainder == nil
         else { return }
+        let key: Int = bytes.withUnsafeBytes { Self.key(of: $0, from: request.peer) }
+        // Requests that never recur, such as those with a trace ID, would only fill the cache.
+        guard noteSighting(of: key, on: loop) else { return }
         let entry = Entry(request: bytes, response: encoded, status: response.status) {
             [isLoopback = request.peer.isLoopback] peer in
             peer.isLoopback == isLoopback && isCurrent() && readmits(peer)
         }
-        let key: Int = bytes.withUnsafeBytes { Self.key(of: $0, from: request.peer) }
-        let hadTimer: Bool = state.withLock { state in
+        state.withLock { state in
+            // The timer may have fired since the sighting, and nothing would remove this entry.
+            guard state.hasTimer else { return }
             let replaced: Entry? = state.entries.updateValue(entry, forKey: key)
             if replaced == nil { state.keys.append(key) }
             state.size += entry.size - (replaced?.size ?? 0)
@@ -81,10 +88,18 @@ final class ReplayCache: Sendable {
                 state.keys.swapAt(victim, state.keys.count - 1)
                 state.size -= state.entries.removeValue(forKey: state.keys.removeLast())?.size ?? 0
             }
-            return exchange(&state.hasTimer, with: true)
         }
-        if hadTimer { return }
-        loop.scheduleTask(in: Self.lifetime) { [weak self] in self?.removeAll() }
+    }
+
+    /// - Returns: whether the request has been seen before.
+    private func noteSighting(of key: Int, on loop: any EventLoop) -> Bool {
+        let (isNew, hadTimer) = state.withLock { state -> (Bool, Bool) in
+            if state.sightings.count >= Self.sightingsMax { state.sightings = [] }
+            let isNew: Bool = state.sightings.insert(key).inserted
+            return (isNew, exchange(&state.hasTimer, with: true))
+        }
+        if !hadTimer { loop.scheduleTask(in: Self.lifetime) { [weak self] in self?.removeAll() } }
+        return !isNew
     }
 
     /// The entries refer to the handler's services, so a server calls this when it ends.

@@ -7,11 +7,14 @@ A connection that begins with an empty line is read by SwiftNIO's parser and byp
 import http.client
 import re
 import socket
+import subprocess
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import Mesh, Sandbox, eventually
+from harness.clock import FAKETIME, start_with_clock_file
+from test_shop_networks import isolated
 
 ORIGIN = "http://menu.example"
 
@@ -83,11 +86,11 @@ class Case(unittest.TestCase):
         eventually(lambda: self.hits(requests) == len(requests), "every response to be cached")
 
     def compare(self, *requests):
-        """Check each request twice, because the first response may replace the cached one. Return the statuses."""
+        """Check each request three times, because the second response may enter the cache. Return the statuses."""
         statuses = []
         for request in requests:
-            responses = [exchange(self.connection, request) for _ in range(2)]
-            self.assertEqual(responses, [reference(self.server, request)] * 2, request)
+            responses = [exchange(self.connection, request) for _ in range(3)]
+            self.assertEqual(responses, [reference(self.server, request)] * 3, request)
             statuses.append(responses[0][0])
         return statuses
 
@@ -145,6 +148,13 @@ class Responses(Case):
         pipelined = message("/v1/records/menu/k0", method="DELETE") + requests[0]
         self.assertEqual(re.findall(rb"HTTP/1.1 (\d+)", transcript(self.server, pipelined)), [b"200", b"404"])
 
+    def test_a_response_is_cached_only_when_its_request_recurs(self):
+        self.start()
+        requests = [message("/v1/records/menu/soup", f"X-Request-Id: {n}") for n in range(5)]
+        self.warm(message("/v1/records/menu/soup"))
+        self.assertEqual(self.hits(requests * 2), 0)
+        self.warm(*requests)
+
     def test_tokens_and_records_expire(self):
         self.start()
         token = self.token("brief", "menu:r", expires_ms=int(time.time() * 1000) + 6000)
@@ -153,6 +163,32 @@ class Responses(Case):
         self.warm(soup, offer)
         self.becomes(soup, 401)
         self.becomes(offer, 404)
+
+    @unittest.skipUnless(FAKETIME, "needs libfaketime")
+    def test_a_step_of_the_clock_expires_a_token(self):
+        self.start()
+        token = self.token("brief", "menu:r", expires_ms=int(time.time() + 3600) * 1000)
+        clock, later = self.sandbox.path / "clock", self.sandbox.path / "later"
+        clock.write_text("+0h")
+        later.write_text("+2h")
+        self.centre.stop()
+        start_with_clock_file(self.centre, clock)
+        self.use(self.centre)
+        request = message("/v1/records/menu/soup", token)
+        self.warm(request)
+        later.replace(clock)
+        self.becomes(request, 401)
+
+    @isolated
+    def test_another_host_does_not_get_what_loopback_read_without_a_token(self):
+        subprocess.run(["ip", "address", "add", "192.0.2.1", "dev", "lo"], check=True)
+        self.start()
+        path, token = "/v1/records/menu/soup", self.token("till", "menu:r")
+        self.warm(message(path))
+        remote = socket.create_connection(("127.0.0.1", self.server.http_port), 30, ("192.0.2.1", 0))
+        self.connection = self.enterContext(remote)
+        self.warm(message(path, token))
+        self.assertEqual(exchange(remote, message(path))[0], 401)
 
     def test_replicated_writes_and_leaving_a_group_take_effect(self):
         self.start()

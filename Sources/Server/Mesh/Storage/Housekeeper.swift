@@ -71,15 +71,17 @@ struct Housekeeper: Sendable {
 }
 
 /// Drops the page cache in the first quiet interval after a busy period, and returns the freed
-/// memory to the system in the next.
+/// memory to the system in the next. Reads free memory too, so that step recurs while it is quiet.
 private struct MemoryRelease {
     enum Step { case dropPageCache, returnToSystem }
 
     private static let busyTransactions: Int = 16
+    private static let intervalsBetweenReturns: Int = 6
 
     private var transactions: Int
     private var sinceRelease: Int = busyTransactions
     private var hasDroppedCache: Bool = false
+    private var quietIntervals: Int = 0
 
     init(transactions: Int) { self.transactions = transactions }
 
@@ -87,8 +89,10 @@ private struct MemoryRelease {
         let recent: Int = total - exchange(&transactions, with: total)
         sinceRelease += recent
         if exchange(&hasDroppedCache, with: false) { return .returnToSystem }
-        guard sinceRelease >= Self.busyTransactions, recent < Self.busyTransactions else {
-            return nil
+        guard recent < Self.busyTransactions else { return nil }
+        guard sinceRelease >= Self.busyTransactions else {
+            quietIntervals = (quietIntervals + 1) % Self.intervalsBetweenReturns
+            return quietIntervals == 0 ? .returnToSystem : nil
         }
         (sinceRelease, hasDroppedCache) = (0, true)
         return .dropPageCache
