@@ -74,6 +74,14 @@ class QueryCase(unittest.TestCase):
 
 
 class Values(QueryCase):
+    def test_meshctl_prints_every_form_of_zero(self):
+        self.load({}, "n:number")
+        body = b'{"n":1,"zeros":[0E-8,0e5,1e-400,-0.0]}'
+        self.server.http("PUT", f"/v1/records/{self.name}/a", body, {"Content-Type": "application/json"})
+        eventually(lambda: self.keys("n=eq.1"), "the record")
+        self.assertIn("[0,0,0,-0]", self.server.ctl("query", self.name, "n=eq.1", "-o", "ndjson").stdout)
+        self.assertEqual(self.sql("SELECT 1e999 FROM $N", "--no-headers").stdout.strip(), "-")
+
     def test_advised_index_answers_the_query(self):
         records = {key: value | {"tags": [key, "x"], "Net Price, €": value["price"]} for key, value in PRODUCTS.items()}
         self.load(records)

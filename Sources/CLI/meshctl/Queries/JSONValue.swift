@@ -20,13 +20,8 @@ enum JSONValue: Codable, Equatable {
             self = .null
         } else if let value = try? container.decode(String.self) {
             self = .string(value)
-        } else if let value = try? container.decode(Double.self) {
-            if let exact = try? container.decode(Decimal.self), Decimal(string: "\(value)") != exact
-            {
-                self = .decimal(exact)
-            } else {
-                self = (try? container.decode(Int64.self)).map(Self.integer) ?? .double(value)
-            }
+        } else if let number = Self.number(in: container) {
+            self = number
         } else if let value = try? container.decode(Bool.self) {
             self = .bool(value)
         } else if let value = try? container.decode([JSONValue].self) {
@@ -34,6 +29,23 @@ enum JSONValue: Codable, Equatable {
         } else {
             self = .object(try container.decode([String: JSONValue].self))
         }
+    }
+
+    private static func number(in container: any SingleValueDecodingContainer) -> JSONValue? {
+        let value: Double
+        do {
+            value = try container.decode(Double.self)
+        } catch DecodingError.typeMismatch {
+            return nil
+        } catch {
+            // The decoder refuses 0E-8 and 1e-400 as underflows. A server sends no overflow.
+            return .integer(0)
+        }
+        if value.isZero, value.sign == .minus { return .double(value) }
+        if let exact = try? container.decode(Decimal.self), Decimal(string: "\(value)") != exact {
+            return .decimal(exact)
+        }
+        return (try? container.decode(Int64.self)).map(Self.integer) ?? .double(value)
     }
 
     func encode(to encoder: any Encoder) throws {
