@@ -630,9 +630,8 @@ package struct Engine {
     /// The request that stores new reports and confirmations for the next start, if any are due.
     package mutating func takeUnsaved(now: Instant, isStopping: Bool = false) -> StoreRequest? {
         let reports = reportGossip.takeUnsaved(now: now, isStopping: isStopping)
-        let delivered: [LogName: UInt64] = delivery.takeUnsaved(now: now, isStopping: isStopping)
-        return reports.isEmpty && delivered.isEmpty
-            ? nil : .saveReports(reports, delivered: delivered)
+        let ends: [LogName: UInt64] = delivery.takeUnsaved(now: now, isStopping: isStopping)
+        return reports.isEmpty && ends.isEmpty ? nil : .saveReports(reports, delivered: ends)
     }
 
     private var receivesConfirmations: Bool {
