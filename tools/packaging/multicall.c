@@ -29,7 +29,7 @@ static Program *selected(int argc, char **argv) {
         if (strcmp(names[index], "meshd") == 0) return meshd_main;
         if (strcmp(names[index], "meshctl") == 0) return meshctl_main;
     }
-    // A renamed copy of either program must keep working.
+    // The arguments or the name of a renamed copy suggest which program it was.
     bool is_client = has_command(argc, argv) || strstr(names[0], "ctl") || strstr(names[1], "ctl");
     return is_client ? meshctl_main : meshd_main;
 }
