@@ -110,9 +110,26 @@ struct ServerProcess {
         EndRequests.exitImmediately()
         EndRequests.holdBack()
         guard !EndRequests.hasCome else { return }
+        do { try closeSocketsOnExec() } catch {
+            report("warning: a connection may stay open across the restart: \(error)")
+        }
         if let key { KeyHandover.leave(key) }
         LogWriter.flush()
         let words = CommandLine.arguments.map { strdup($0) } + [nil]
         execv("/proc/self/exe", words)
+    }
+
+    /// SwiftNIO leaves its descriptors inheritable. A connection that was accepted but has not yet
+    /// reached its event loop would stay open in the new process, and never get a response.
+    private static func closeSocketsOnExec() throws {
+        let (files, folder): (FileManager, String) = (.default, "/proc/self/fd/")
+        for name in try files.contentsOfDirectory(atPath: folder) {
+            // A descriptor may have been closed since it was listed.
+            guard let descriptor = CInt(name), descriptor > STDERR_FILENO,
+                let target = try? files.destinationOfSymbolicLink(atPath: folder + name),
+                target.hasPrefix("socket:") || target == "anon_inode:[eventpoll]"
+            else { continue }
+            _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
+        }
     }
 }
