@@ -124,8 +124,8 @@ struct ServerProcess {
     private static func closeSocketsOnExec() throws {
         let (files, folder): (FileManager, String) = (.default, "/proc/self/fd/")
         for name in try files.contentsOfDirectory(atPath: folder) {
-            // A descriptor may have been closed since it was listed.
             guard let descriptor = CInt(name), descriptor > STDERR_FILENO,
+                // A descriptor may have been closed since it was listed.
                 let target = try? files.destinationOfSymbolicLink(atPath: folder + name),
                 target.hasPrefix("socket:") || target == "anon_inode:[eventpoll]"
             else { continue }
