@@ -33,7 +33,9 @@ class Downgrade(unittest.TestCase):
         with closing(sqlite3.connect(f"file:{self.server.data}/mesh.sqlite?immutable=1", uri=True)) as database:
             self.assertEqual(database.execute("PRAGMA integrity_check").fetchall(), [("ok",)])
             (version,) = database.execute("PRAGMA user_version").fetchone()
-            return version, len(database.execute("PRAGMA index_list(idempotency)").fetchall())
+            indexes = [row[1] for row in database.execute("PRAGMA index_list(idempotency)")]
+            self.assertLessEqual(set(indexes), {"sqlite_autoindex_idempotency_1"})
+            return version, len(indexes)
 
     def test_there_and_back_after_a_kill(self):
         server = self.server

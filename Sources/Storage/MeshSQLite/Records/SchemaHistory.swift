@@ -50,10 +50,17 @@ extension SchemaMigration {
                 PRAGMA writable_schema = RESET;
                 DROP INDEX idempotency_name;
                 """)
+        // Release 0.1.0 takes any other text than its own schema for corruption.
         step.undo = """
             DELETE FROM idempotency WHERE number NOT IN
                 (SELECT iif(max(number) > 0, max(number), min(number)) FROM idempotency GROUP BY name);
             \(index);
+            PRAGMA writable_schema = ON;
+            UPDATE sqlite_schema SET sql = replace(sql, 'TEXT NOT NULL,', 'TEXT NOT NULL UNIQUE,')
+                WHERE name = 'idempotency';
+            UPDATE sqlite_schema SET name = 'sqlite_autoindex_idempotency_1', sql = NULL
+                WHERE name = 'idempotency_name';
+            PRAGMA writable_schema = RESET;
             """
         step.isDeferrable = true
         return step
