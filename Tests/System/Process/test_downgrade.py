@@ -20,11 +20,11 @@ class Downgrade(unittest.TestCase):
         self.server = mesh.join("centre")
         self.server.start()
         mesh.namespace(self.server, "menu", "register")
-        self.tags = {}
+        self.tags, self.first = {}, 0
 
     def write_and_retry_all(self):
         """A retry that was applied again would get another tag."""
-        for number in range(len(self.tags) + 5):
+        for number in range(self.first, len(self.tags) + 5):
             response = self.server.http("PUT", "/v1/records/menu/soup", number, {"Idempotency-Key": str(number)})
             self.assertLess(response.status, 300, response.body)
             self.assertEqual(self.tags.setdefault(number, response.headers["ETag"]), response.headers["ETag"])
@@ -47,6 +47,8 @@ class Downgrade(unittest.TestCase):
         self.assertEqual(self.version_and_index_count(), (12, 1))
         for programs in (Path(os.environ.get("HOLDFAST_OLD_BIN", server.programs)), server.programs):
             server.programs = programs
+            if self.sandbox.run(programs / "meshd", "--version").stdout.strip() == "0.1.0":
+                self.first = len(self.tags)  # It recognises no key that 0.2.0 or later has stored.
             server.start()
             self.write_and_retry_all()
             self.assertEqual(server.stop(), 0)
