@@ -49,6 +49,7 @@ struct ServerProcess {
 
     private func serve(ready: @escaping @Sendable () -> Void) async throws {
         let logger = Logger(label: "mesh")
+        let inherited: Result<OpenSockets, any Error> = Result { try OpenSockets() }
         try settings.store.removeIfDeparted(settings.mesh.directory, logger: logger)
         let key = try await Unlocking.key(
             settings.mesh, known: KeyHandover.take(), logger: logger
@@ -84,7 +85,7 @@ struct ServerProcess {
         }
         try await service.run()
         try settings.store.removeIfDeparted(settings.mesh.directory, logger: logger)
-        if node.wantsToBeginAnew { Self.beginAnew(with: node.key) }
+        if node.wantsToBeginAnew { Self.beginAnew(with: node.key, keeping: inherited) }
     }
 
     /// Has the node begin anew when it is told to, unless the settings have become wrong.
@@ -105,31 +106,21 @@ struct ServerProcess {
     }
 
     /// Becomes a new process under the same number: whatever judged by the old keys is gone.
-    private static func beginAnew(with key: UnlockedKey?) {
+    private static func beginAnew(
+        with key: UnlockedKey?, keeping inherited: Result<OpenSockets, any Error>
+    ) {
         // From here on a signal ends this process or waits for the new one.
         EndRequests.exitImmediately()
         EndRequests.holdBack()
         guard !EndRequests.hasCome else { return }
-        do { try closeSocketsOnExec() } catch {
+        // An exec resets a handled signal to its fatal default, but leaves an ignored one ignored.
+        if isReloadable { signal(SIGHUP, SIG_IGN) }
+        do { try OpenSockets().closeOnExec(except: inherited.get()) } catch {
             report("warning: a connection may stay open across the restart: \(error)")
         }
         if let key { KeyHandover.leave(key) }
         LogWriter.flush()
         let words = CommandLine.arguments.map { strdup($0) } + [nil]
         execv("/proc/self/exe", words)
-    }
-
-    /// SwiftNIO leaves its descriptors inheritable. A connection that was accepted but has not yet
-    /// reached its event loop would stay open in the new process, and never get a response.
-    private static func closeSocketsOnExec() throws {
-        let (files, folder): (FileManager, String) = (.default, "/proc/self/fd/")
-        for name in try files.contentsOfDirectory(atPath: folder) {
-            guard let descriptor = CInt(name), descriptor > STDERR_FILENO,
-                // A descriptor may have been closed since it was listed.
-                let target = try? files.destinationOfSymbolicLink(atPath: folder + name),
-                target.hasPrefix("socket:") || target == "anon_inode:[eventpoll]"
-            else { continue }
-            _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
-        }
     }
 }
