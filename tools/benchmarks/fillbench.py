@@ -49,12 +49,15 @@ def main():
                 sys.exit(f"{held(17475)} of {RECORDS} after ten minutes")
             time.sleep(0.25)
         took = time.monotonic() - began
-        print(json.dumps({
+        figures = {
             "records": RECORDS, "load_before": load, "seconds": round(took, 2), "records_per_s": round(RECORDS / took),
             "giver_cpu_s": round(cpu_seconds(full.pid) - before, 2), "taker_cpu_s": round(cpu_seconds(empty.pid), 2),
             "giver_rss_mib_most": round(memory_mib(full.pid, "VmHWM"), 1), "taker_rss_mib_most": round(memory_mib(empty.pid, "VmHWM"), 1),
-            "import_rows_per_s": round(RECORDS / imported), "database_bytes_each_record": round(
-                sum(path.stat().st_size for path in (bed.folder / "full").iterdir() if path.name.startswith("mesh.sqlite")) / RECORDS)}))
+            "import_rows_per_s": round(RECORDS / imported)}
+        # A stop truncates the WAL, which holds up to 20 MiB of pages that the database has too.
+        bed.end(full)
+        size = sum(path.stat().st_size for path in (bed.folder / "full").glob("mesh.sqlite*"))
+        print(json.dumps(figures | {"database_bytes_each_record": round(size / RECORDS)}))
 
 
 main()
