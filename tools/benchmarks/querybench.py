@@ -295,7 +295,10 @@ def main():
         if sys.argv[1:] != ["browse"]:
             figures |= {
                 "write_ratio": round(writes(client) / plain, 2), "live_told_ms": live(client),
-                **asyncio.run(crowd(server.pid, client)), **insight(bed, client, local)}
+                **asyncio.run(crowd(server.pid, client))}
+            # The SQL comes close to the server's memory limit. If it fails, the log still has the other figures.
+            say(json.dumps(figures))
+            figures |= insight(bed, client, local)
         print(json.dumps(figures | {"rss_mib": round(memory_mib(server.pid), 1)}))
 
 
