@@ -10,6 +10,7 @@ import json
 import os
 import re
 import selectors
+import signal
 import statistics
 import subprocess
 import sys
@@ -180,9 +181,9 @@ def gateway_takeover():
         gateway = json.loads(lab.ctl("s1-1", "status", "-o", "json").stdout)["gateway"]
         writer = next(n for n in ("s1-1", "s1-2", "s1-3") if n != gateway)
         began = time.monotonic()
-        lab.run("kill", gateway)
-        began = max(began, time.monotonic() - 0.2)
-        lab.ctl(writer, "put", "notes", f"after/{run}", "x")
+        # 'lab kill' waits until init has reaped the process, and the takeover would pass meanwhile.
+        os.kill(int((STATE / f"{gateway}.pid").read_text()), signal.SIGKILL)
+        lab.exec(writer, "meshctl", "put", "notes", f"after/{run}", "x")
         while lab.ctl("centre", "get", "notes", f"after/{run}").returncode != 0:
             if time.monotonic() - began > 60:
                 sys.exit("no other gateway within a minute")
@@ -253,6 +254,7 @@ def main():
         ours, serf = site_of_three()
         print(json.dumps({"holdfast": ours, "serf": serf}, indent=1), flush=True)
         median, most = gateway_takeover()
+        print(json.dumps({"gateway_takeover_median_s": median}), flush=True)
         wan = {str(n): wan_bytes(n) for n in (2, 6)}
         result = {
             "holdfast": ours, "serf": serf,
