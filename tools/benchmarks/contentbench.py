@@ -17,8 +17,8 @@ import sys
 import tempfile
 import time
 
-from benchbed import BIN
-from harness import TOP, Lab
+from benchbed import BIN, say
+from harness import TOP, Lab, eventually
 from load import get
 from peers import event_loops
 
@@ -122,6 +122,12 @@ def hwm(node):
     return 0
 
 
+def publish_at_site(channel, folder, code):
+    """Publishes at s1-1, and waits until it logs `code`."""
+    lab.exec("s1-1", "meshctl", "content", "publish", channel, folder, "--keys", STATE / "keys")
+    eventually(lambda: code in (STATE / "s1-1.log").read_text(), code, seconds=300)
+
+
 def transfer(scratch):
     """One site of two servers: the second fetches 500 MB over the LAN."""
     folder = scratch / "lan"
@@ -131,7 +137,7 @@ def transfer(scratch):
     lab.up(1, 2, seeds=False)
     time.sleep(3)
     lab.run("stop", "s1-2")
-    lab.ctl("s1-1", "content", "publish", "lan", str(folder), "--keys", str(STATE / "keys"))
+    publish_at_site("lan", folder, "release_complete")
     log = STATE / "s1-2.log"
     began = time.time()
     lab.run("start", "s1-2")
@@ -161,7 +167,7 @@ def serving(scratch):
     (folder / "small.bin").write_bytes(random.Random(99).randbytes(4096))
     lab.up(1, 1, seeds=False)
     time.sleep(2)
-    lab.ctl("s1-1", "content", "publish", "serve", str(folder), "--keys", str(STATE / "keys"))
+    publish_at_site("serve", folder, "release_active")
     time.sleep(1)
     workers = event_loops(int((STATE / "s1-1.pid").read_text()))
     conf = scratch / "nginx.conf"
@@ -215,9 +221,11 @@ def main():
             result.update(json.loads(line))
         if "serve" in only:
             result.update(serving(scratch))
+            say(json.dumps(result))
         if "lan" in only:
             speed, peak = transfer(scratch)
             result.update(lan_mb_per_s=speed, lan_rss_mib=peak)
+            say(json.dumps(result))
         if "rollout" in only:
             result.update(rollout(scratch))
         result["load"] = os.getloadavg()[0]
