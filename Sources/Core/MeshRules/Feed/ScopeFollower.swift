@@ -137,6 +137,12 @@ package struct ScopeFollower: Sendable {
         unsettled.formUnion(unread.map(\.log.author))
         if needsReset || (phase != .streaming && !progress.isAttached) {
             (unscanned, scanned, deferred) = (unread.reversed().map(\.log.author), nil, .max)
+            // Beyond a fork, frontiers do not show which server lags. The consumer may get an older
+            // state now, and must not take the return of the newer one for a duplicate.
+            let isBeyondFork: Bool = unread.contains {
+                $0.head.forksAt ?? .max <= progress.highest(of: $0.log.author)
+            }
+            if isBeyondFork { progress.renewStateIDs() }
         }
         phase = unscanned.isEmpty ? .streaming : .scanning
         return items
