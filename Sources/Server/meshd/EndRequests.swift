@@ -41,7 +41,7 @@ enum EndRequests {
         return stream
     }
 
-    /// Keeps the signals and SIGHUP pending across an exec from this thread.
+    /// Blocks the signals and SIGHUP in this thread, whose mask an exec keeps.
     static func holdBack() { mask(SIG_BLOCK, signals + [SIGHUP]) }
 
     private static func handle() {

@@ -109,7 +109,7 @@ struct ServerProcess {
     private static func beginAnew(
         with key: UnlockedKey?, keeping inherited: Result<OpenSockets, any Error>
     ) {
-        // From here on a signal ends this process or waits for the new one.
+        // From here on, SIGTERM or SIGINT ends this process or waits for the new one.
         EndRequests.exitImmediately()
         EndRequests.holdBack()
         guard !EndRequests.hasCome else { return }

@@ -79,4 +79,5 @@ class Restart(unittest.TestCase):
             self.assertLess(time.monotonic(), deadline, self.server.log.read_text())
             self.server.process.send_signal(signal.SIGHUP)
             time.sleep(0.002)
-        self.assertEqual(self.server.stop(), 0)
+        # Another restart may be under way, and a new process has no handler yet.
+        self.assertIn(self.server.stop(), (0, -signal.SIGTERM))
