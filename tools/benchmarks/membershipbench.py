@@ -223,9 +223,9 @@ def thirty():
     time.sleep(10)
     names = {peer["id"][:8]: peer["node"] for peer in peers("s1-1")}
     took = []
-    # The thirty joins have used up this minute's log lines about members.
-    time.sleep(61 - time.time() % 60)
     for victim in ("s1-7", "s1-13", "s1-29"):
+        # A server that has just started has used up this minute's log lines about members.
+        time.sleep(61 - time.time() % 60)
         others = [n for n in names.values() if n.startswith("s1-") and n != victim]
         offsets = {n: (STATE / f"{n}.log").stat().st_size for n in others}
         began = time.monotonic()
