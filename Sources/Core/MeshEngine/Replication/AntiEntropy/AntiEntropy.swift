@@ -159,7 +159,7 @@ struct AntiEntropy {
             throw .violation(.turnUnasked, .syncRefused)
         }
         let turn: SyncTurn = try Self.decode(bytes)
-        return respond(
+        return Self.respond(
             to: states[link.id]?.responder?.receive(turn, limits: limits), on: link, &out)
     }
 
@@ -201,14 +201,14 @@ struct AntiEntropy {
             out.count(.syncFailed)
             states[id]?.coverage.restart()
             if session.role == .responder { return answer(SyncTurn(), next: nil, on: link, &out) }
-            return follow(states[id]?.initiator?.failed(), on: id, &out)
+            return Self.follow(states[id]?.initiator?.failed(), on: id, &out)
         }
         if session.role == .responder {
             return answer(outcome.reply, next: outcome.isInStep ? nil : session, on: link, &out)
         }
         let next = states[id]?.initiator?.compared(session, outcome, areAllEqual: isInSync)
         if next == .wait, isDrained { streamsSent(on: id, &out) }
-        return follow(next, on: id, &out)
+        return Self.follow(next, on: id, &out)
     }
 
     private mutating func answer(
@@ -217,10 +217,12 @@ struct AntiEntropy {
         out.send(.syncAnswer(reply.encoded), to: link.id)
         let queued: SyncResponder.Arrival? = states[link.id]?.responder?.answered(
             session, limits: limits)
-        return respond(to: queued, on: link, &out)
+        return Self.respond(to: queued, on: link, &out)
     }
 
-    private func respond(
+    /// This and `follow` are static. A method would hold on to `states` while its argument changes
+    /// them, which copies the states of all links for each message.
+    private static func respond(
         to arrival: SyncResponder.Arrival?, on link: Link, _ out: inout Output
     ) -> Action? {
         switch arrival {
@@ -234,8 +236,9 @@ struct AntiEntropy {
         return nil
     }
 
-    private func follow(_ next: SyncInitiator.Next?, on id: LinkID, _ out: inout Output) -> Action?
-    {
+    private static func follow(
+        _ next: SyncInitiator.Next?, on id: LinkID, _ out: inout Output
+    ) -> Action? {
         switch next {
         case .begin: return .initiate
         case .rest: return .rest
@@ -278,7 +281,7 @@ struct AntiEntropy {
     mutating func finishRound(on id: LinkID, _ out: inout Output) -> Action? {
         let next: SyncInitiator.Next? = states[id]?.initiator?.judged(tuning)
         if next == .rest { out.count(.syncFruitless) }
-        return follow(next, on: id, &out)
+        return Self.follow(next, on: id, &out)
     }
 
     // MARK: Events during a round
