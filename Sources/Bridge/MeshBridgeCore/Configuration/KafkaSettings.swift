@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package struct KafkaSettings: Sendable {
+    /// The properties on which the delivery guarantee depends.
+    private static let reserved = [
+        "acks", "request.required.acks", "enable.idempotence", "enable.auto.commit",
+        "enable.auto.offset.store", "delivery.report.only.error", "transactional.id",
+    ]
+
+    package let broker: Broker
+    /// Further librdkafka properties.
+    package let options: [(name: String, value: String)]
+
+    init(_ section: inout Section) throws {
+        broker = try Broker(&section, schemes: .kafka)
+        let options = try section.section("options") { options in
+            try options.names.map { name in
+                if Self.reserved.contains(name.trimmingPrefix("topic.").description) {
+                    throw options.failure(name, "is set by meshbridge and cannot be changed")
+                }
+                if name == "sasl.password" { throw options.failure(name, "use password_file") }
+                return (name: name, value: try options.required(name) { $0 })
+            }
+        }
+        self.options = options ?? []
+    }
+}
