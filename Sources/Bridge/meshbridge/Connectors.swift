@@ -59,6 +59,14 @@ struct Received: Sendable {
 /// Thrown by `open` while another bridge holds the target's lock.
 struct Standby: Error {}
 
+/// Thrown once by a sink whose target has lost confirmed events. The runner reports the gap
+/// durably before it opens the sink again.
+struct DataGap: Error, CustomStringConvertible {
+    let description: String
+
+    init(_ message: String) { description = message }
+}
+
 extension Optional {
     /// A connector's connection, which exists between `open` and `close`.
     func orClosed() throws(BridgeError) -> Wrapped {
