@@ -34,7 +34,7 @@ def from_cloud_event(body):
     assert event["specversion"] == "1.0" and event["source"].startswith("holdfast://"), event
     if event["type"].startswith("holdfast.scope."):
         return None
-    value = DELETED if event["type"] == "holdfast.record.deleted" else event.get("data")
+    value = DELETED if event["type"] in ("holdfast.record.deleted", "holdfast.record.erased") else event.get("data")
     if "data_base64" in event:
         value = base64.b64decode(event["data_base64"])
     elif event.get("datacontenttype", "").startswith("text/"):
