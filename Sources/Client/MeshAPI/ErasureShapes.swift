@@ -87,6 +87,17 @@ public struct ErasureView: Codable, Sendable {
         public init(name: String, state: String) { (self.name, self.state) = (name, state) }
     }
 
+    /// A sink whose target may hold records of the scope.
+    public struct Connector: Codable, Sendable {
+        /// `SITE/BRIDGE/CONNECTOR`.
+        public var name: String
+        /// `done`, `pending`, `refused`, `too_old`, `unknown` or `former`.
+        public var state: String
+
+        /// Creates an entry.
+        public init(name: String, state: String) { (self.name, self.state) = (name, state) }
+    }
+
     /// `meshAPIVersion`.
     public var v = meshAPIVersion
     /// The erasure's ID.
@@ -99,12 +110,14 @@ public struct ErasureView: Codable, Sendable {
     public var keys = 0
     /// How many prefixes it names.
     public var prefixes = 0
-    /// How many current servers hold the scope.
+    /// How many current servers and sinks hold the scope.
     public var holders = 0
     /// How many of them have confirmed the erasure.
     public var confirmed = 0
     /// The state of each server. A list of erasures omits it.
     public var servers: [Server]?
+    /// The state of each sink. A list of erasures omits it, and so do servers before 0.3.0.
+    public var connectors: [Connector]?
     /// Whether `meshctl` has compared the holders with all issued tickets. A server cannot do that.
     public var ticketsChecked: Bool?
 

@@ -62,6 +62,9 @@ public struct FeedRequest: Codable, Sendable {
     public var reset: Bool?
     /// True adds an `erasure` event with `erased` for each erasure, even one that was missed.
     public var erasures: Bool?
+    /// With `erasures`, true adds an event with `key` and `erased` for each key that the server
+    /// erases while the consumer is connected.
+    public var keyed: Bool?
     /// Nil for a new consumer.
     public var progress: FeedProgress?
 
@@ -100,9 +103,12 @@ public struct FeedPage: Codable, Sendable, SpelledAsSent {
     public var caughtUp: Bool
     /// The sites that are left out because their partition is unavailable; nil if none is.
     public var missing: [MissingRange]?
+    /// By scope, the log entries that this page's progress passes because they expired unread.
+    /// The counts include keys outside the prefix. It is nil if there are none.
+    public var expired: [String: UInt64]?
 
     enum CodingKeys: String, CodingKey {
-        case events, progress, missing
+        case events, progress, missing, expired
         case caughtUp = "caught_up"
     }
 
@@ -175,7 +181,7 @@ public struct FeedEvent: Codable, Sendable {
     public var removal: String?
     /// The receipt numbers of a log entry: one for each server that applied its request.
     public var numbers: [ReceiptNumber]?
-    /// Of an erasure without `key`: what it covers.
+    /// What an erasure covers, if the request has set `erasures`.
     public var erased: ErasedRecords?
 
     enum CodingKeys: String, CodingKey {
