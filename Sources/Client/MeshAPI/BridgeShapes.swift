@@ -11,12 +11,23 @@ package struct ConnectorKeys: Sendable {
 
     /// Holds a `ConnectorStatus`.
     package var status: String { Self.statusPrefix + path }
+    /// Holds the `ConnectorStatus` of a second process with the same bridge name.
+    package var secondaryStatus: String { status + "/secondary" }
+    /// Prefix of the gap and of operators' requests.
+    package var controls: String { "control/\(path)/" }
+    /// Holds a `ConnectorGap`.
+    package var gap: String { controls + "gap" }
     /// Prefix of the progress journal.
     package var progress: String { "progress/\(path)/" }
     /// Followed by an id, holds a `DeadLetter`.
     package var deadLetters: String { "dead/\(path)/" }
     /// Followed by a dead letter's id, holds a `DeadLetter.Request` as text.
     package var requests: String { "request/\(path)/" }
+
+    /// Holds the latest `ConnectorRequest` of its kind. A pause and a resume replace each other.
+    package func control(_ action: ConnectorRequest.Action) -> String {
+        controls + (action == .resume ? .pause : action).rawValue
+    }
 
     /// Holds one part of a dead letter's message.
     package func payload(_ id: String, part: Int) -> String { "payload/\(path)/\(id)/\(part)" }
@@ -29,8 +40,22 @@ package struct ConnectorStatus: Codable, Equatable, Sendable {
 
     package enum Direction: String, Codable, Sendable { case sink, source }
 
+    /// Released readers refuse any other value, so a paused connector reports `retrying`.
     package enum State: String, Codable, CaseIterable, Sendable {
         case running, retrying, standby, stopped
+    }
+
+    package enum Pauser: String, Codable, Sendable { case `operator`, connector }
+
+    /// The event or message that a connector cannot get past.
+    package struct Blocking: Codable, Equatable, Sendable {
+        package var id: String
+        package var subject: String?
+
+        package init(id: String, subject: String?) {
+            self.id = id
+            self.subject = subject
+        }
     }
 
     package var bridge: String
@@ -43,6 +68,30 @@ package struct ConnectorStatus: Codable, Equatable, Sendable {
     package var deadLetters = 0
     package var error: String?
     package var updatedMs: UInt64 = 0
+    /// Identifies the process. It is nil for release 0.2.0, which ignores a `ConnectorRequest`.
+    package var instance: String?
+    /// The host name and process id.
+    package var process: String?
+    /// True in the record `ConnectorKeys.secondaryStatus`.
+    package var secondary: Bool?
+    /// Another process that runs this connector at the same time.
+    package var duplicate: String?
+    package var pausedBy: Pauser?
+    package var blocking: Blocking?
+    /// Losses that no operator has acknowledged.
+    package var gap: ConnectorGap?
+    /// Current conditions by topic.
+    package var warnings: [String: String]?
+    /// Why the bridge kept its old settings at the last reload.
+    package var reloadError: String?
+    /// The WAL that a replication slot retains.
+    package var retainedBytes: UInt64?
+    package var erasures: ConnectorErasures?
+    /// The outcome of the latest request of each kind.
+    package var answers: [ConnectorRequest.Answer]?
+
+    package var name: String { "\(bridge)/\(connector)" }
+    package var keys: ConnectorKeys { ConnectorKeys(bridge: bridge, connector: connector) }
 
     package init(bridge: String, connector: String, direction: Direction, type: String) {
         self.bridge = bridge
@@ -64,27 +113,17 @@ package struct ConnectorStatus: Codable, Equatable, Sendable {
         try members.encode(deadLetters, forKey: .deadLetters)
         try members.encode(error, forKey: .error)
         try members.encode(updatedMs, forKey: .updatedMs)
-    }
-}
-
-/// Describes an event or message that its destination refused.
-package struct DeadLetter: Codable, Sendable {
-    /// What an operator asks the connector to do with a dead letter.
-    package enum Request: String, Sendable { case replay, discard }
-
-    package var id: String
-    /// The scope and key of an event, or the topic of a message.
-    package var subject: String
-    package var reason: String
-    package var failedMs: UInt64
-    /// The number of payload records. Together they are one JSON document.
-    package var parts: Int
-
-    package init(id: String, subject: String, reason: String, failedMs: UInt64, parts: Int) {
-        self.id = id
-        self.subject = subject
-        self.reason = reason
-        self.failedMs = failedMs
-        self.parts = parts
+        try members.encodeIfPresent(instance, forKey: .instance)
+        try members.encodeIfPresent(process, forKey: .process)
+        try members.encodeIfPresent(secondary, forKey: .secondary)
+        try members.encodeIfPresent(duplicate, forKey: .duplicate)
+        try members.encodeIfPresent(pausedBy, forKey: .pausedBy)
+        try members.encodeIfPresent(blocking, forKey: .blocking)
+        try members.encodeIfPresent(gap, forKey: .gap)
+        try members.encodeIfPresent(warnings, forKey: .warnings)
+        try members.encodeIfPresent(reloadError, forKey: .reloadError)
+        try members.encodeIfPresent(retainedBytes, forKey: .retainedBytes)
+        try members.encodeIfPresent(erasures, forKey: .erasures)
+        try members.encodeIfPresent(answers, forKey: .answers)
     }
 }

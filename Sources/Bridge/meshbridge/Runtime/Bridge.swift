@@ -37,7 +37,8 @@ struct Bridge {
     {
         Monitor(
             ConnectorStatus(
-                bridge: settings.name, connector: name, direction: direction, type: type))
+                bridge: settings.name, connector: name, direction: direction, type: type),
+            mesh: mesh)
     }
 
     private func run(_ sink: SinkSettings, monitor: Monitor) async throws {

@@ -1,58 +1,118 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
 import Synchronization
 
-/// The state, lag and counters of one connector.
+/// The state, lag and counters of one connector, and operators' requests to it.
 final class Monitor: Sendable {
     private static let standbyInterval = Duration.seconds(2)
 
     struct Reading {
-        var status: ConnectorStatus
+        var condition: ConnectorCondition
         var events: UInt64 = 0
         var failures: UInt64 = 0
-        /// False until the first attempt to connect has ended.
-        var hasStarted = false
         var isLagKnown = false
+        /// The statuses of the site's connectors. Only a standby reads them all.
+        var site: [ConnectorStatus] = []
         /// Why the feed lacks some sites.
-        fileprivate var gap: String?
+        fileprivate var missing: String?
         fileprivate var oldest: ContinuousClock.Instant?
+
+        var status: ConnectorStatus { condition.status }
+        /// False until the first attempt to connect has ended.
+        var hasStarted: Bool {
+            condition.reported.state != .stopped
+                || (condition.role == .active && status.pausedBy != nil)
+        }
     }
 
     let name: String
     let keys: ConnectorKeys
+    private let mesh: MeshSession
     private let state: Mutex<Reading>
 
-    init(_ status: ConnectorStatus) {
+    init(_ status: ConnectorStatus, mesh: MeshSession) {
         name = status.connector
-        keys = ConnectorKeys(bridge: status.bridge, connector: status.connector)
-        state = Mutex(Reading(status: status))
+        keys = status.keys
+        self.mesh = mesh
+        state = Mutex(Reading(condition: ConnectorCondition(status)))
     }
 
     var reading: Reading {
         var reading = state.withLock { $0 }
         let age = reading.oldest.map { (ContinuousClock.now - $0) / .milliseconds(1) } ?? 0
-        reading.status.lagSeconds = age.rounded() / 1000
+        reading.condition.reported.lagSeconds = age.rounded() / 1000
+        reading.condition.reported.updatedMs = WallClock.milliseconds
         return reading
     }
 
+    /// A runner that reads true must deliver nothing more, because the operator is told so.
+    var isPaused: Bool { update { $0.noticeOperatorPause() || $0.ownPause != nil } }
+    var isPausedByOperator: Bool { update { $0.noticeOperatorPause() } }
+
+    /// Lasts until `endPause`, or until an operator resumes, skips or reloads.
+    func pause(_ reason: String) { update { $0.ownPause = reason.abridged } }
+    func endPause() { update { $0.ownPause = nil } }
+    func takeSkip() -> Bool { update { $0.takeSkip() } }
+
+    /// Records that `open` has succeeded, so this process is not a standby.
+    func markConnected() { update { $0.role = .active } }
+
     func markRunning(events: Int = 0) {
         state.withLock { $0.events += UInt64(events) }
-        let gap = state.withLock(\.gap)
-        enter(gap == nil ? .running : .retrying, error: gap)
+        let missing = state.withLock(\.missing)
+        enter(missing == nil ? .running : .retrying, as: .active, error: missing)
     }
 
+    /// Reports back-pressure, or a retry on an open connection.
+    func markWaiting(_ reason: String) { enter(.retrying, as: .active, error: reason.abridged) }
+
     /// A sink that delivers only some partitions' events counts as retrying.
-    func setMissing(_ ranges: [MissingRange]) { state.withLock { $0.gap = ranges.first?.message } }
+    func setMissing(_ ranges: [MissingRange]) {
+        state.withLock { $0.missing = ranges.first?.message }
+    }
 
     func setLag(events: UInt64, age: Duration?) {
         state.withLock {
-            ($0.status.lagEvents, $0.oldest, $0.isLagKnown) = (events, age.map { .now - $0 }, true)
+            $0.condition.reported.lagEvents = events
+            ($0.oldest, $0.isLagKnown) = (age.map { .now - $0 }, true)
         }
     }
 
-    func setDeadLetters(_ count: Int) { state.withLock { $0.status.deadLetters = count } }
+    func setSite(_ statuses: [ConnectorStatus]) { state.withLock { $0.site = statuses } }
+    func setDeadLetters(_ count: Int) { update { $0.reported.deadLetters = count } }
+    func setRetainedBytes(_ bytes: UInt64) { update { $0.reported.retainedBytes = bytes } }
+    func setErasures(_ progress: ConnectorErasures) { update { $0.reported.erasures = progress } }
+
+    /// Names what a skip would skip.
+    func setBlocking(_ id: String?, subject: String?) {
+        let blocking = id.map { ConnectorStatus.Blocking(id: $0, subject: subject?.abridged) }
+        update { $0.reported.blocking = blocking }
+    }
+
+    /// Reports a current condition that needs attention. Nil clears it.
+    func setWarning(_ topic: String, _ message: String?) {
+        let isNew = update { condition in
+            var warnings = condition.reported.warnings ?? [:]
+            let isNew = warnings[topic] == nil
+            warnings[topic] = message?.abridged
+            condition.reported.warnings = warnings.isEmpty ? nil : warnings
+            return isNew
+        }
+        if isNew, let message { Log.warning(name, message) }
+    }
+
+    /// Stores a loss, which the status shows until an operator acknowledges it.
+    func reportGap(_ message: String) async throws {
+        Log.warning(name, "gap: \(message)")
+        let gap = ConnectorGap(
+            id: UUID().uuidString, message: message.abridged, nowMs: WallClock.milliseconds,
+            after: reading.status.gap)
+        try await mesh.write([.put(keys.gap, json: gap)])
+        update { $0.storedGap = gap }
+    }
 
     /// Repeats `attempt` with back-off until it returns. Throws only on cancellation.
     func retrying<Value>(_ attempt: () async throws -> Value) async throws -> Value {
@@ -60,25 +120,43 @@ final class Monitor: Sendable {
         while true {
             do { return try await attempt() } catch is Standby {
                 setLag(events: 0, age: nil)
-                enter(.standby, error: nil)
+                enter(.standby, as: .standby, error: nil)
                 try await Task.sleep(for: Self.standbyInterval)
             } catch {
                 try Task.checkCancellation()
-                if reading.status.state == .running { backoff = Backoff() }
+                let before = reading.condition
+                if before.reported.state == .running { backoff = Backoff() }
                 state.withLock { $0.failures += 1 }
-                enter(.retrying, error: describe(error))
+                enter(
+                    .retrying, as: before.role == .standby ? .standby : .disconnected,
+                    error: describe(error))
                 try await Task.sleep(for: backoff.next(jitter: .random(in: 0...1)))
             }
         }
     }
 
-    /// Logs a change of state or cause, but not its repetition.
-    private func enter(_ next: ConnectorStatus.State, error: String?) {
-        let isChange = state.withLock { now in
-            defer { (now.status.state, now.status.error, now.hasStarted) = (next, error, true) }
-            return now.status.state != next || now.status.error != error
+    /// Applies a change, and logs a new state or cause.
+    func update<Value: Sendable>(_ change: (inout ConnectorCondition) -> Value) -> Value {
+        let (old, value, new) = state.withLock { ($0.status, change(&$0.condition), $0.status) }
+        guard old.state != new.state || old.error != new.error else { return value }
+        if let error = new.error {
+            Log.warning(name, new.pausedBy == nil ? "retrying: \(error)" : error)
+        } else if new.state != .stopped {
+            Log.info(name, "\(new.state)")
         }
-        guard isChange else { return }
-        if let error { Log.warning(name, "retrying: \(error)") } else { Log.info(name, "\(next)") }
+        return value
+    }
+
+    private func enter(
+        _ next: ConnectorStatus.State, as role: ConnectorCondition.Role, error: String?
+    ) {
+        update { ($0.reported.state, $0.role, $0.reported.error) = (next, role, error) }
+    }
+}
+
+extension String {
+    /// Keeps a status record small, whatever a target responds.
+    fileprivate var abridged: String {
+        unicodeScalars.count > 700 ? String(unicodeScalars.prefix(700)) + "…" : self
     }
 }

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+
+/// Combines what a connector does with what operators have asked of it.
+package struct ConnectorCondition: Sendable {
+    package enum Role: Sendable {
+        /// The connector has an open connection, and holds the target's fence if there is one.
+        case active
+        /// The target's last answer was that another process holds its fence.
+        case standby
+        case disconnected
+    }
+
+    /// What the connector reports about itself, without pauses, the gap and answers.
+    package var reported: ConnectorStatus
+    package var role = Role.disconnected
+    /// Why the connector has paused itself.
+    package var ownPause: String?
+    /// The stored gap, which may be acknowledged.
+    package var storedGap: ConnectorGap?
+    private var requests: [ConnectorRequest] = []
+    private var answers: [ConnectorRequest.Answer] = []
+
+    package init(_ status: ConnectorStatus) { reported = status }
+
+    package var status: ConnectorStatus {
+        var status = reported
+        status.gap = request(.acknowledge)?.target == storedGap?.id ? nil : storedGap
+        status.answers = answers.isEmpty ? nil : answers
+        guard role != .standby else { return status }
+        // An active connector may still be delivering until it has noticed the pause.
+        if request(.pause) != nil, role != .active || pending(.pause) == nil {
+            let cause = (ownPause ?? reported.error).map { "; \($0)" } ?? ""
+            (status.pausedBy, status.error) = (.operator, "paused by an operator" + cause)
+        } else if let ownPause {
+            (status.pausedBy, status.error) = (.connector, "paused: \(ownPause)")
+        }
+        if status.pausedBy != nil { status.state = .retrying }
+        return status
+    }
+
+    /// The request of this kind that has no answer yet.
+    package func pending(_ action: ConnectorRequest.Action) -> ConnectorRequest? {
+        request(action).flatMap { request in
+            answers.contains { $0.id == request.id } ? nil : request
+        }
+    }
+
+    /// Adopts another process's answers, so that no request is carried out twice.
+    package mutating func inherit(_ others: [ConnectorRequest.Answer]) {
+        answers += others.filter { other in !answers.contains { $0.id == other.id } }
+    }
+
+    /// Takes the stored requests, and answers those that need nothing from the runner.
+    package mutating func receive(_ stored: [ConnectorRequest]) {
+        requests = stored
+        answers.removeAll { answer in !stored.contains { $0.id == answer.id } }
+        if role != .active, let pause = pending(.pause) { answer(pause) }
+        if let resume = pending(.resume) {
+            ownPause = nil
+            answer(resume)
+        }
+        if let request = pending(.acknowledge) {
+            answer(request, refusal: status.gap.map { _ in "there has been another gap since" })
+        }
+        // A connector that has just started does not know yet what blocks it.
+        if let skip = pending(.skip), skip.target != reported.blocking?.id,
+            reported.blocking != nil || reported.state == .running
+        {
+            answer(skip, refusal: "that event no longer blocks the connector")
+        }
+    }
+
+    /// Tells the runner whether an operator has paused it, which answers the request.
+    package mutating func noticeOperatorPause() -> Bool {
+        if let pause = pending(.pause) { answer(pause) }
+        return request(.pause) != nil
+    }
+
+    /// True once for each request to skip the event that blocks the connector now.
+    package mutating func takeSkip() -> Bool {
+        guard let skip = pending(.skip), let blocking = reported.blocking,
+            skip.target == blocking.id
+        else { return false }
+        answer(skip)
+        (reported.blocking, ownPause) = (nil, nil)
+        return true
+    }
+
+    package mutating func answer(_ request: ConnectorRequest, refusal: String? = nil) {
+        inherit([ConnectorRequest.Answer(id: request.id, refusal: refusal)])
+    }
+
+    private func request(_ action: ConnectorRequest.Action) -> ConnectorRequest? {
+        requests.first { $0.action == action }
+    }
+}

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import FoundationEssentials
+import MeshClient
+
+extension BridgeCommand {
+    struct DeadLetters: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "List a connector's dead letters, or print one.",
+            discussion: """
+                Example:
+                  meshctl bridge dead-letters centre/prices
+                """)
+
+        @OptionGroup var location: Location
+        @OptionGroup var output: Output
+        @OptionGroup var name: ConnectorName
+        @Argument(help: "Print the event or message of this dead letter as JSON.") var id: String?
+
+        func run() async throws {
+            let keys = try await name.keys(at: location)
+            if let id { return try await printPayload(id, keys: keys) }
+            try await output.show {
+                let letters = try await location.records(keys.deadLetters, as: DeadLetter.self)
+                    .sorted { $0.failedMs < $1.failedMs }
+                switch output.output {
+                case .json: try Console.json(["dead_letters": letters])
+                case .ndjson: for letter in letters { try Console.json(letter) }
+                case .name: for letter in letters { Console.line(letter.id) }
+                case .table, .wide:
+                    Console.table(
+                        ["ID", "FAILED", "SUBJECT", "REASON"],
+                        letters.map { [$0.id, Console.date($0.failedMs), $0.subject, $0.reason] },
+                        noHeaders: output.noHeaders)
+                }
+                return .success
+            }
+        }
+
+        private func printPayload(_ id: String, keys: ConnectorKeys) async throws {
+            let letters = try await location.records(keys.deadLetters + id, as: DeadLetter.self)
+            guard let letter = letters.first(where: { $0.id == id }) else {
+                throw Failure("there is no dead letter '\(id)'", code: 4)
+            }
+            let client = try location.connection.client()
+            var json: [UInt8] = []
+            for part in 0..<max(0, letter.parts) {
+                let key = keys.payload(id, part: part)
+                json += try await client.value(location.namespace, key, site: location.site).body
+            }
+            Console.write(json + [10])
+        }
+    }
+
+    struct Selection: ParsableArguments {
+        @OptionGroup var location: Location
+        @OptionGroup var name: ConnectorName
+        @Argument(help: "The ids of dead letters.") var ids: [String] = []
+        @Flag(help: "Select all of the connector's dead letters.") var all = false
+
+        func validate() throws {
+            guard all == ids.isEmpty else { throw ValidationError("give either ids or --all") }
+        }
+
+        func request(_ action: DeadLetter.Request) async throws {
+            let keys = try await name.keys(at: location)
+            let known = try await location.records(keys.deadLetters, as: DeadLetter.self).map(\.id)
+            if let unknown = Set(ids).subtracting(known).first {
+                throw Failure("there is no dead letter '\(unknown)'", code: 4)
+            }
+            let writes = (all ? known : ids).map {
+                BatchWrite(op: "put", key: keys.requests + $0, text: action.rawValue)
+            }
+            let client = try location.connection.client()
+            for start in stride(from: 0, to: writes.count, by: 500) {
+                _ = try await client.batch(
+                    BatchRequest(
+                        namespace: location.namespace, site: location.site,
+                        writes: Array(writes[start...].prefix(500))))
+            }
+            Console.line("asked \(name.connector) to \(action) \(writes.count) of its dead letters")
+        }
+    }
+
+    struct Replay: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Ask a connector to deliver dead letters again.",
+            discussion: """
+                The connector does so once it is running. A letter that is refused again stays, \
+                with the new reason.
+
+                Example:
+                  meshctl bridge replay centre/prices --all
+                """)
+
+        @OptionGroup var selection: Selection
+
+        func run() async throws { try await selection.request(.replay) }
+    }
+
+    struct Discard: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Ask a connector to delete dead letters.",
+            discussion: """
+                Example:
+                  meshctl bridge discard centre/prices --all
+                """)
+
+        @OptionGroup var selection: Selection
+
+        func run() async throws { try await selection.request(.discard) }
+    }
+}

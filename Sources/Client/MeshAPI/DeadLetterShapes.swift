@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Describes an event or message that its destination refused.
+package struct DeadLetter: Codable, Sendable {
+    /// What an operator asks the connector to do with a dead letter.
+    package enum Request: String, Sendable { case replay, discard }
+
+    package var id: String
+    /// The scope and key of an event, or the topic of a message.
+    package var subject: String
+    package var reason: String
+    package var failedMs: UInt64
+    /// The number of payload records. Together they are one JSON document.
+    package var parts: Int
+
+    package init(id: String, subject: String, reason: String, failedMs: UInt64, parts: Int) {
+        self.id = id
+        self.subject = subject
+        self.reason = reason
+        self.failedMs = failedMs
+        self.parts = parts
+    }
+}
