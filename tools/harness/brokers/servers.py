@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Servers from Debian's packages. With certificates, each also requires TLS and a password from the bridge."""
 
-import ctypes
 import os
 import signal
 import socket
@@ -135,66 +134,3 @@ class Postgres(Daemon):
     @property
     def socket_url(self) -> str:
         return f"postgresql:///postgres?host={self.folder}&port={self.port}&user={USER}"
-
-
-class RabbitMQ(Daemon):
-    """Its clustering port binds every interface, so run it in a network namespace."""
-
-    def __init__(self, sandbox: Sandbox, tls: Certificates | None = None) -> None:
-        super().__init__(sandbox, tls)
-        self.epmd_port = free_port()
-        epmd = ["-address", "127.0.0.1", "-port", str(self.epmd_port)]
-        sandbox.spawn("/usr/bin/epmd", *epmd, log=self.folder / "epmd.log")
-
-    def command(self) -> list[str | Path]:
-        text = f"listeners.tcp.1 = 127.0.0.1:{self.port}\ndefault_user = {USER}\ndefault_pass = {PASSWORD}\n"
-        text += "max_message_size = 300000\n"
-        if self.tls:
-            text += (
-                f"listeners.ssl.1 = 127.0.0.1:{self.tls_port}\nssl_options.cacertfile = {self.tls.cert}\n"
-                f"ssl_options.certfile = {self.tls.cert}\nssl_options.keyfile = {self.tls.key}\n"
-            )
-        (self.folder / "rabbitmq.conf").write_text(text)
-        variables = {
-            "HOME": self.folder,
-            "ERL_EPMD_PORT": self.epmd_port,
-            "RABBITMQ_NODENAME": "test@localhost",
-            "RABBITMQ_DIST_PORT": free_port(),
-            "RABBITMQ_CONFIG_FILE": self.folder / "rabbitmq.conf",
-            "RABBITMQ_MNESIA_BASE": self.folder,
-            "RABBITMQ_LOG_BASE": self.folder,
-            "RABBITMQ_ENABLED_PLUGINS_FILE": self.folder / "plugins",
-            # The script then executes Erlang, so that signals reach it. Idle schedulers do not spin.
-            "RABBITMQ_ALLOW_INPUT": "true",
-            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-noinput +sbwt none +sbwtdcpu none +sbwtdio none",
-        }
-        # Debian's wrapper in /usr/sbin changes the user and the directories.
-        script = "/usr/lib/rabbitmq/bin/rabbitmq-server"
-        return ["/usr/bin/env", *(f"{name}={value}" for name, value in variables.items()), script]
-
-    def is_ready(self) -> bool:
-        return "completed with" in self.log.read_text() and super().is_ready()
-
-
-class KafkaMock:
-    """librdkafka's mock cluster, in this process. It has no TLS, and `stop` only takes its broker offline."""
-
-    def __init__(self) -> None:
-        self._library = library = ctypes.CDLL("librdkafka.so.1")
-        for name in ("conf_new", "new", "mock_cluster_new"):
-            getattr(library, f"rd_kafka_{name}").restype = ctypes.c_void_p
-        library.rd_kafka_mock_cluster_bootstraps.restype = ctypes.c_char_p
-        config, error = ctypes.c_void_p(library.rd_kafka_conf_new()), ctypes.create_string_buffer(512)
-        library.rd_kafka_conf_set(config, b"log_level", b"0", error, len(error))
-        client = ctypes.c_void_p(library.rd_kafka_new(0, config, error, len(error)))
-        self._cluster = ctypes.c_void_p(library.rd_kafka_mock_cluster_new(client, 1))
-        self.address: str = library.rd_kafka_mock_cluster_bootstraps(self._cluster).decode()
-
-    def create_topic(self, name: str, partitions: int) -> None:
-        self._library.rd_kafka_mock_topic_create(self._cluster, name.encode(), partitions, 1)
-
-    def start(self) -> None:
-        self._library.rd_kafka_mock_broker_set_up(self._cluster, 1)
-
-    def stop(self) -> None:
-        self._library.rd_kafka_mock_broker_set_down(self._cluster, 1)
