@@ -99,6 +99,7 @@ var targets: [Target] = [
     system.installed("CExpat", apt: "libexpat1-dev"),
     system.installed("CYAML", apt: "libyaml-dev"),
     system.installed("CLibPQ", apt: "libpq-dev"),
+    system.installed("CCurl", apt: "libcurl4-openssl-dev"),
     system.installed("CNATS", apt: "libnats-dev"),
     system.installed("CRabbitMQ", apt: "librabbitmq-dev"),
     system.installed("CRdKafka", apt: "librdkafka-dev"),
@@ -222,13 +223,13 @@ targets += [
 
 let bridge = Layer(folder: "Sources/Bridge")
 targets += [
-    bridge.library("MeshBridgeCore", list(crypto, basics, ["MeshAPI", "MeshYAML"])),
+    bridge.library("MeshBridgeCore", list(crypto, basics, ["MeshAPI", "MeshQuery", "MeshYAML"])),
     bridge.program(
         "meshbridge",
         list(
             crypto, ["MeshBridgeCore", "MeshClient", "MeshHTTPServer", "MeshTLS", "MeshProcess"],
-            ["CLibPQ", "CNATS", "CRabbitMQ", "CRdKafka", "CDispatchGuard"], basics, arguments,
-            signals,
+            ["CCurl", "CLibPQ", "CNATS", "CRabbitMQ", "CRdKafka", "CDispatchGuard"], basics,
+            arguments, signals,
             nio("Core", "Posix", "HTTP1", "TLS"))),
 ]
 

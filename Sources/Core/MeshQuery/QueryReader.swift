@@ -136,6 +136,12 @@ package struct QueryReader {
 
     // MARK: Selectors
 
+    static func selector(_ bytes: [UInt8]) throws -> Condition {
+        try StrictJSON.check(bytes)
+        var reader = QueryReader(json: try StrictJSON(bytes))
+        return try reader.selector()
+    }
+
     private mutating func selector() throws -> Condition { try object([], depth: 0) }
 
     /// Conditions that all have to hold: fields with what they are to be, and operators that join

@@ -4,6 +4,7 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshBasics
 internal import MeshCore
+internal import MeshYAML
 
 /// The configuration file of `meshbridge`.
 package struct BridgeSettings: Sendable {
@@ -13,6 +14,14 @@ package struct BridgeSettings: Sendable {
     package let metrics: (host: String, port: Int)?
     package let sinks: [SinkSettings]
     package let sources: [SourceSettings]
+    /// The settings of each connector by its name, in a form that a reload can compare.
+    package let definitions: [String: String]
+
+    package init(file bytes: [UInt8], path: String) throws {
+        try self.init(
+            yaml: SettingsText.decode(bytes, isJSON: path.hasSuffix(".json")),
+            directory: URL(fileURLWithPath: path).deletingLastPathComponent().path)
+    }
 
     /// - Parameter directory: the base of relative file names.
     package init(yaml: String, directory: String) throws {
@@ -37,6 +46,7 @@ package struct BridgeSettings: Sendable {
         sources = try Self.connectors("sources", in: &file) {
             try SourceSettings(&$0, name: $1, stateNamespace: mesh.namespace)
         }
+        definitions = file.definitions(in: "sinks").merging(file.definitions(in: "sources")) { $1 }
         if let twice = sources.map(\.name).first(where: sinks.map(\.name).contains) {
             throw file.failure("sources", "'\(twice)' is also the name of a sink")
         }
@@ -166,27 +176,8 @@ package struct SourceSettings: Sendable {
         self.name = name
         type = try section.required("type") { $0 }
         target = try SourceTarget(&section, type: type)
-        mapping = Mapping(
-            namespace: try section.required("namespace") { text in
-                let template = try Template<MessageVariable>(text)
-                _ = try template.constant.map {
-                    try applicationNamespace($0, stateNamespace: stateNamespace)
-                }
-                return template
-            },
-            site: try section.optional("site", parse: Template.init),
-            key: try section.required("key", parse: Template.init),
-            id: try section.optional("id", parse: Template.init),
-            operation: try section.choice(
-                "operation",
-                of: ["put": .put, "patch": .patch, "increment": .increment, "delete": .delete],
-                default: "put"),
-            amount: try section.optional("amount", parse: Template.init),
-            contentType: try section.text("content_type") ?? "application/json",
-            separator: type == "mqtt" ? "/" : ".")
-        guard (mapping.operation == .increment) == (mapping.amount != nil) else {
-            throw section.failure("amount", "is required for increments, and only for them")
-        }
+        mapping = try Mapping(
+            &section, separator: type == "mqtt" ? "/" : ".", stateNamespace: stateNamespace)
         ack = try section.optional("ack") { text in
             guard (["local", "central"] + (1...16).map { "site:\($0)" }).contains(text) else {
                 throw BridgeError("must be local, central, or site:1 to site:16")
@@ -197,7 +188,7 @@ package struct SourceSettings: Sendable {
     }
 }
 
-private func applicationNamespace(_ name: String, stateNamespace: String?) throws -> String {
+func applicationNamespace(_ name: String, stateNamespace: String?) throws -> String {
     guard Name.isValidNamespace(name), !name.hasPrefix("_") else {
         throw BridgeError("'\(name)' is not a valid namespace")
     }

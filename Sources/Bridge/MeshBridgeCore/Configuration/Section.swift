@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshBasics
 internal import MeshYAML
 
 /// Reads one YAML mapping. Every error names the line and the setting.
@@ -17,7 +18,7 @@ struct Section {
         _ yaml: String, directory: String, with body: (inout Section) throws -> Value
     ) throws -> Value {
         let documents: [YAMLNode]
-        do { documents = try YAMLReader.documents(in: yaml) } catch {
+        do { documents = try SettingsText.documents(in: yaml) } catch {
             throw BridgeError("invalid YAML: line \(error.line): \(error.reason)")
         }
         if let second = documents.dropFirst().first {
@@ -37,6 +38,9 @@ struct Section {
     /// Runs `body`, and then refuses any setting that it did not ask for.
     private func read<Value>(with body: (inout Section) throws -> Value) throws -> Value {
         guard node.mapping != nil else { throw failure(nil, "must be a mapping of settings") }
+        for key in node.mapping?.compactMap(\.key.scalar) ?? [] {
+            if let flaw = SettingsText.flaw(of: key) { throw failure(key.string, flaw) }
+        }
         var section = self
         let value = try body(&section)
         if let unknown = names.first(where: { !section.known.contains($0) }) {
@@ -47,6 +51,20 @@ struct Section {
     }
 
     var names: [String] { node.mapping?.map { $0.key.scalar?.string ?? "?" } ?? [] }
+
+    /// The content of each entry of the mapping `name`, without layout, comments or key order.
+    func definitions(in name: String) -> [String: String] {
+        func content(_ node: YAMLNode) -> String {
+            if let scalar = node.scalar {
+                return node.isNull ? "~" : scalar.string.debugDescription
+            }
+            let entries = node.mapping?.map { content($0.key) + ":" + content($0.value) }.sorted()
+            return "[\((entries ?? node.sequence?.map(content) ?? []).joined(separator: ","))]"
+        }
+        return (entry(name)?.value.mapping ?? []).reduce(into: [:]) {
+            $0[$1.key.scalar?.string ?? ""] = name + content($1.value)
+        }
+    }
 
     private func entry(_ name: String?) -> YAMLNode.Entry? {
         node.mapping?.first { $0.key.scalar?.string == name }
@@ -69,9 +87,15 @@ struct Section {
     }
 
     private func text(of node: YAMLNode, _ name: String) throws -> String {
-        guard let text = node.scalar?.string else {
+        guard let scalar = node.scalar else {
             throw failure(name, "must be text; put a value that starts with a brace in quotes")
         }
+        let isQuoted = scalar.style == .quoted
+        // A key prefix or a topic may really contain a no-break space.
+        if let flaw = SettingsText.flaw(of: scalar, allowsNoBreakSpace: isQuoted) {
+            throw failure(name, flaw)
+        }
+        let text = isQuoted ? scalar.string : scalar.string.stripped
         guard (1...Self.valueBytesMax).contains(text.utf8.count), !text.utf8.contains(0) else {
             throw failure(name, "must have 1 to \(Self.valueBytesMax) bytes, and no NUL")
         }
@@ -107,6 +131,11 @@ struct Section {
         return try checking(name) { try parse(text) }
     }
 
+    /// Reads a value of any structure.
+    mutating func tree<Value>(_ name: String, parse: (YAMLNode) throws -> Value) throws -> Value? {
+        try value(name).map { node in try checking(name) { try parse(node) } }
+    }
+
     /// Attributes an error of `body` to a setting.
     func checking<Value>(_ name: String, _ body: () throws -> Value) throws -> Value {
         do { return try body() } catch { throw failure(name, "\(error)") }
@@ -122,7 +151,10 @@ struct Section {
     }
 
     mutating func flag(_ name: String) throws -> Bool {
-        try choice(name, of: ["true": true, "false": false], default: "false")
+        try required(name, default: "false") { text in
+            if let flag = SettingsText.flagWords[text.lowercased()] { return flag }
+            throw BridgeError("must be one of true, false")
+        }
     }
 
     mutating func integer(_ name: String, in range: ClosedRange<Int>, default fallback: Int) throws

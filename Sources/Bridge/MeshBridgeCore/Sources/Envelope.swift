@@ -3,51 +3,57 @@
 internal import FoundationEssentials
 internal import MeshCore
 
-/// The members of a JSON object, each as the bytes in which it was written.
-struct JSONObject {
-    private(set) var members: [String: [UInt8]] = [:]
-
-    /// Nil unless the bytes are a valid JSON object.
-    init?(_ bytes: [UInt8]) {
-        do {
-            var json = try StrictJSON(bytes)
-            var names = try json.beginObject()
-            while let name = try json.nextMember(&names) { members[name] = try json.raw() }
-            try json.end()
-        } catch { return nil }
-    }
-
-    /// A string, or a number or Boolean as it was written.
-    func scalar(_ name: String) -> String? {
-        guard let bytes = members[name], var json = try? StrictJSON(bytes) else { return nil }
-        switch json.kind {
-        case .text: return try? json.text()
-        case .number, .bool: return String(decoding: bytes, as: UTF8.self)
-        case .object, .array, .null: return nil
-        }
-    }
-
-    func scalar(at path: some Collection<String>) -> String? {
-        guard let name = path.first else { return nil }
-        if path.count == 1 { return scalar(name) }
-        return members[name].flatMap(JSONObject.init)?.scalar(at: Array(path.dropFirst()))
-    }
-}
-
-/// A CloudEvent in the structured JSON format.
+/// A CloudEvent in the structured JSON format, or in the binary mode of a broker's binding.
 struct Envelope {
+    private static let natsPrefix = "ce-"
+    /// The prefixes of attributes in the headers of NATS, Kafka, AMQP (which has two) and MQTT.
+    private static let prefixes = [natsPrefix, "ce_", "cloudevents_", "cloudevents:", ""]
+
     let source: String
-    let type: String
-    private let id: String
-    private let object: JSONObject
+    let type: CloudEventType?
+    /// Is equal for all copies of the event, in either mode. An id is unique only in its source.
+    let identity: String
+    private let attributes: [String: String]
+    /// Nil in binary mode.
+    private let object: JSONObject?
+
+    private init?(attributes: [String: String], object: JSONObject?) {
+        guard attributes["specversion"] == "1.0", let source = attributes["source"],
+            let type = attributes["type"], let id = attributes["id"]
+        else { return nil }
+        (self.source, self.attributes, self.object) = (source, attributes, object)
+        self.type = CloudEventType(rawValue: type)
+        identity = Fingerprint.of([source, id])
+    }
 
     /// Recognizes an event by its content, because not every broker keeps the content type.
-    init?(_ body: [UInt8]) {
-        guard let object = JSONObject(body), object.scalar("specversion") == "1.0",
-            let source = object.scalar("source"), let type = object.scalar("type"),
-            let id = object.scalar("id")
+    init?(structured object: JSONObject) {
+        guard object.members["specversion"] != nil else { return nil }
+        let members = object.members.filter { $0.key != "data" && $0.key != "data_base64" }
+        self.init(attributes: members.compactMapValues(JSONObject.scalar(of:)), object: object)
+    }
+
+    init?(headers: [String: String]) {
+        guard let prefix = Self.prefixes.first(where: { headers[$0 + "specversion"] != nil })
         else { return nil }
-        (self.source, self.type, self.id, self.object) = (source, type, id, object)
+        var attributes: [String: String] = [:]
+        for (name, value) in headers where name.hasPrefix(prefix) {
+            attributes[String(name.dropFirst(prefix.count))] =
+                prefix == Self.natsPrefix ? Self.percentDecoded(value) ?? value : value
+        }
+        self.init(attributes: attributes, object: nil)
+    }
+
+    private static func percentDecoded(_ text: String) -> String? {
+        let parts = text.utf8.split(separator: UInt8(ascii: "%"), omittingEmptySubsequences: false)
+        var bytes = Array(parts[0])
+        for part in parts.dropFirst() {
+            let digits = part.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
+            guard digits.count == 2 else { return nil }
+            bytes.append(UInt8(digits[0] * 16 + digits[1]))
+            bytes += part.dropFirst(2)
+        }
+        return String(validating: bytes, as: UTF8.self)
     }
 
     /// Whether the body starts as the events of a mesh's sinks do. Unlike a full parse, this works
@@ -61,26 +67,34 @@ struct Envelope {
     /// The message that the event carries. Its subject becomes the key, and its attributes
     /// become headers.
     func unwrap(_ outer: Message) throws(BridgeError) -> Message {
-        let contentType = object.scalar("datacontenttype") ?? "application/json"
-        let body: [UInt8]?
+        var message = outer
+        let subject = attributes["subject"].map { Array($0.utf8) }
+        if let object {
+            let contentType = attributes["datacontenttype"] ?? "application/json"
+            message.replaceBody(with: try data(of: object, contentType: contentType))
+            (message.id, message.contentType) = (identity, contentType)
+            message.key = subject ?? outer.key
+            message.headers.merge(attributes) { _, attribute in attribute }
+        } else {
+            // The broker's values take precedence, because the keys of stored records contain them.
+            if type == .deleted { message.replaceBody(with: nil) }
+            (message.id, message.key) = (outer.id ?? identity, outer.key ?? subject)
+            message.contentType = outer.contentType ?? attributes["datacontenttype"]
+            message.headers.merge(attributes) { header, _ in header }
+        }
+        return message
+    }
+
+    private func data(of object: JSONObject, contentType: String) throws(BridgeError) -> [UInt8]? {
         if let base64 = object.scalar("data_base64") {
             guard let data = Data(base64Encoded: base64) else {
                 throw BridgeError("the CloudEvent's data_base64 is not base64")
             }
-            body = Array(data)
-        } else if !MediaType.isJSON(contentType), let text = object.scalar("data") {
-            body = Array(text.utf8)
-        } else {
-            body = type == CloudEventType.deleted.rawValue ? nil : object.members["data"] ?? []
+            return Array(data)
         }
-        var message = Message(topic: outer.topic, body: body)
-        message.id = Fingerprint.of([source, id])
-        message.key = object.scalar("subject").map { Array($0.utf8) } ?? outer.key
-        message.contentType = contentType
-        message.headers = outer.headers
-        for name in object.members.keys where name != "data" && name != "data_base64" {
-            message.headers[name] = object.scalar(name)
+        if !MediaType.isJSON(contentType), let text = object.scalar("data") {
+            return Array(text.utf8)
         }
-        return message
+        return type == .deleted ? nil : object.members["data"] ?? []
     }
 }

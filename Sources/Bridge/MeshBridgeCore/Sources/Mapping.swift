@@ -2,23 +2,55 @@
 
 package import MeshAPI
 internal import MeshCore
+internal import MeshQuery
 
 /// How a source turns a message into a write.
 package struct Mapping: Sendable {
     package enum Operation: String, CaseIterable, Sendable { case put, patch, increment, delete }
 
+    enum EmptyMessage: Sendable { case put, delete, ignore }
+
     private static let valueBytesMax = 64 << 10
 
     package let namespace: Template<MessageVariable>
-    let site: Template<MessageVariable>?
-    let key: Template<MessageVariable>
+    package let site: Template<MessageVariable>?
+    package let key: Template<MessageVariable>
     /// Replaces the message's own id.
     let id: Template<MessageVariable>?
-    let operation: Operation
+    package let operation: Operation
     let amount: Template<MessageVariable>?
     /// For messages that name none.
     let contentType: String
     let separator: Unicode.Scalar
+    let filter: ValueSelector?
+    let deleteWhen: ValueSelector?
+    /// The first of these fields that is not null is written. Without any, the whole body is.
+    let valuePaths: [FieldPath]
+    let empty: EmptyMessage
+
+    var deletesConditionally: Bool { deleteWhen != nil || empty == .delete }
+
+    package var addressVariables: [MessageVariable] {
+        namespace.variables + (site?.variables ?? []) + key.variables
+    }
+
+    /// The top-level members of the body on which namespace, site and key depend.
+    package var addressFields: Set<String> {
+        let paths = addressVariables.flatMap { variable -> [[String]] in
+            switch variable {
+            case .json(let path): [path]
+            case .valueField(let path): valuePaths.isEmpty ? [path] : valuePaths.map(\.names)
+            default: []
+            }
+        }
+        return Set(paths.compactMap(\.first))
+    }
+
+    /// The top-level members of the body that `filter` and `delete_when` read.
+    package var conditionFields: Set<String> {
+        let paths: [FieldPath] = [filter, deleteWhen].flatMap { Array($0?.paths ?? []) }
+        return Set(paths.compactMap { ($0.list ?? $0.names).first })
+    }
 
     /// A place that this mapping writes to, for testing permissions. Nil if the scope depends on
     /// the message.
@@ -33,6 +65,11 @@ package struct Mapping: Sendable {
     package func check(_ policy: NamespaceView) throws(BridgeError) {
         guard site == nil || policy.audience == "site" else {
             throw BridgeError("'\(policy.name)' is shared between sites; remove 'site'")
+        }
+        if deletesConditionally, policy.merge == "log" {
+            throw BridgeError(
+                "the log '\(policy.name)' has no deletions; remove 'delete_when' and 'empty: delete'"
+            )
         }
         let kinds: [String] =
             switch operation {
@@ -53,16 +90,76 @@ package struct Mapping: Sendable {
     /// - Throws: why the message can never be written.
     package func write(for received: Message, ownSource: String) throws(BridgeError) -> MappedWrite?
     {
-        guard var message = try Self.unwrap(received, ownSource: ownSource) else { return nil }
-        func render(_ template: Template<MessageVariable>) throws(BridgeError) -> String {
-            try template.render { variable throws(BridgeError) in
-                try variable.value(in: message, separator: separator)
-            }
+        guard let parsed = try ParsedMessage.unwrapping(received, ownSource: ownSource) else {
+            return nil
         }
-        if let id { message.id = try render(id) }
+        return try write(for: parsed)
+    }
+
+    /// The record that a message concerns, even if its value cannot be written.
+    package func address(of message: Message, ownSource: String) -> RecordAddress? {
+        var parsed =
+            (try? ParsedMessage.unwrapping(message, ownSource: ownSource)) ?? ParsedMessage(message)
+        if let id, let text = try? render(id, for: parsed) { parsed.setID(text) }
+        guard let write = try? addressed(.delete, by: parsed) else { return nil }
+        return RecordAddress(namespace: write.namespace, site: write.site, key: write.key)
+    }
+
+    /// Whether a row, which needs to contain only the `conditionFields`, should have a record.
+    package func admits(row: [UInt8]) throws(BridgeError) -> Bool {
+        if filter == nil, deleteWhen == nil { return true }
+        let parsed = Self.parse(row: row, topic: "")
+        if let filter, try !parsed.matches(filter, setting: "filter") { return false }
+        guard let deleteWhen else { return true }
+        return try !parsed.matches(deleteWhen, setting: "delete_when")
+    }
+
+    /// The write for a table's row as a JSON object, or nil if the filter excludes the row.
+    package func write(row: [UInt8], topic: String) throws(BridgeError) -> MappedWrite? {
+        try write(for: Self.parse(row: row, topic: topic))
+    }
+
+    /// The deletion of a row, which needs to contain only the `addressFields`.
+    package func deletion(row: [UInt8], topic: String) throws(BridgeError) -> MappedWrite {
+        try addressed(.delete, by: Self.parse(row: row, topic: topic))
+    }
+
+    /// A row is not truncated like a message, because even an oversized one has an address.
+    private static func parse(row: [UInt8], topic: String) -> ParsedMessage {
+        var message = Message(topic: topic, body: [UInt8]())
+        message.replaceBody(with: row)
+        return ParsedMessage(message)
+    }
+
+    private func write(for received: ParsedMessage) throws(BridgeError) -> MappedWrite? {
+        var parsed = received
+        let isEmpty = parsed.message.byteCount == 0
+        if isEmpty, empty == .ignore { return nil }
+        let isTombstone = parsed.message.body == nil || (isEmpty && empty == .delete)
+        var deletes = isTombstone && operation != .increment
+        if !deletes {
+            if let filter, try !parsed.matches(filter, setting: "filter") { return nil }
+            if let deleteWhen { deletes = try parsed.matches(deleteWhen, setting: "delete_when") }
+        }
+        if let id { parsed.setID(try render(id, for: parsed)) }
+        return try addressed(deletes ? .delete : effect(of: parsed), by: parsed)
+    }
+
+    private func render(_ template: Template<MessageVariable>, for parsed: ParsedMessage)
+        throws(BridgeError) -> String
+    {
+        try template.render { variable throws(BridgeError) in
+            try parsed.text(of: variable, separator: separator, valuePaths: valuePaths)
+        }
+    }
+
+    private func addressed(_ effect: MappedWrite.Effect, by parsed: ParsedMessage)
+        throws(BridgeError) -> MappedWrite
+    {
         let write = MappedWrite(
-            namespace: try render(namespace), site: try site.map(render), key: try render(key),
-            effect: try effect(of: message, amount: try amount.map(render)), messageID: message.id)
+            namespace: try render(namespace, for: parsed),
+            site: try site.map { site throws(BridgeError) in try render(site, for: parsed) },
+            key: try render(key, for: parsed), effect: effect, messageID: parsed.identity)
         guard Name.isValidNamespace(write.namespace) else {
             throw BridgeError("'\(write.namespace.prefix(80))' is not a valid namespace")
         }
@@ -75,88 +172,26 @@ package struct Mapping: Sendable {
         return write
     }
 
-    private static func unwrap(_ message: Message, ownSource: String) throws(BridgeError)
-        -> Message?
-    {
-        guard let body = message.body else { return message }
-        if Envelope.isEvent(body, from: ownSource) { return nil }
-        guard body.count == message.byteCount else {
-            throw BridgeError(
-                "the message has \(message.byteCount) bytes; only the first \(body.count) are kept")
-        }
-        guard let envelope = Envelope(body) else {
-            if message.contentType.map(MediaType.essence) == CloudEventEncoder.contentType {
-                throw BridgeError("the message is not a valid CloudEvent 1.0")
+    private func effect(of parsed: ParsedMessage) throws(BridgeError) -> MappedWrite.Effect {
+        if let amount {
+            let text = try render(amount, for: parsed)
+            guard let amount = Int64(text) else {
+                throw BridgeError("the amount '\(text.prefix(80))' is not an integer")
             }
-            return message
-        }
-        let isMarker = [.reset, .complete, .retracted, .expired, .erased].contains(
-            CloudEventType(rawValue: envelope.type))
-        return isMarker || envelope.source.hasPrefix(ownSource) ? nil : try envelope.unwrap(message)
-    }
-
-    private func effect(of message: Message, amount: String?) throws(BridgeError)
-        -> MappedWrite.Effect
-    {
-        if operation == .increment {
-            guard let amount = amount.flatMap({ Int64($0) }) else {
-                throw BridgeError("the amount '\((amount ?? "").prefix(80))' is not an integer")
-            }
-            guard message.id != nil else {
+            guard parsed.identity != nil else {
                 throw BridgeError("an increment needs a message id to count once; set 'id'")
             }
             return .increment(amount)
         }
-        guard let body = message.body, operation != .delete else { return .delete }
+        if operation == .delete { return .delete }
+        let body = try parsed.part(at: valuePaths)
         guard body.count <= Self.valueBytesMax else {
             throw BridgeError(
                 "the value has \(body.count) bytes; the limit is \(Self.valueBytesMax)")
         }
         if operation == .patch { return .patch(body) }
-        return .put(body, contentType: message.contentType ?? contentType)
-    }
-}
-
-/// The write that a message stands for.
-package struct MappedWrite: Equatable, Sendable {
-    package enum Effect: Equatable, Sendable {
-        case put([UInt8], contentType: String)
-        case patch([UInt8])
-        case increment(Int64)
-        case delete
-    }
-
-    package let namespace: String
-    package let site: String?
-    package let key: String
-    package let effect: Effect
-    let messageID: String?
-
-    /// A key that is equal for every delivery of the message, or nil if there is none.
-    ///
-    /// A log entry is identified by its content. A state needs the message's id, because the same
-    /// value may rightly be written again after another.
-    package func idempotencyKey(isLog: Bool, source: String) -> String? {
-        guard let identity = isLog ? "" : messageID else { return nil }
-        let (verb, body): (String, [UInt8]) =
-            switch effect {
-            case .put(let body, let type): ("put \(type)", body)
-            case .patch(let body): ("patch", body)
-            case .increment(let amount): ("increment \(amount)", [])
-            case .delete: ("delete", [])
-            }
-        return Fingerprint.of([source, identity, namespace, site ?? "", key, verb], body: body)
-    }
-}
-
-extension Problem {
-    /// Whether the request itself is at fault, so that a retry would get the same response.
-    package var refusesRequest: Bool {
-        switch ErrorCode(rawValue: code) {
-        case .unauthorised, .revoked, .hostRefused, .tooSlow: false
-        // Without a code of ours, the response came from a proxy.
-        case nil: status == 413
-        default: (400..<500).contains(status) && status != 429
-        }
+        // The message's own type describes the whole body.
+        let ownType = valuePaths.isEmpty ? parsed.message.contentType : nil
+        return .put(body, contentType: ownType ?? contentType)
     }
 }

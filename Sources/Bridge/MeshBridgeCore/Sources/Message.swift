@@ -27,6 +27,8 @@ package struct Message: Sendable {
         byteCount = body?.count ?? 0
     }
 
+    mutating func replaceBody(with part: [UInt8]?) { (body, byteCount) = (part, part?.count ?? 0) }
+
     /// Equal for every delivery of the message.
     package var fingerprint: String {
         let key = key.map { Hex.encode($0) } ?? ""

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshQuery
+
 /// A part of a message that a source's templates can use.
 package enum MessageVariable: LosslessStringConvertible, Equatable, Sendable {
     case topic
@@ -11,9 +13,17 @@ package enum MessageVariable: LosslessStringConvertible, Equatable, Sendable {
     case hash
     case header(String)
     case json([String])
+    /// A field of a key that is a JSON object.
+    case keyField([String])
+    /// A field of the part that the setting `value` selects.
+    case valueField([String])
 
     package init?(_ text: String) {
-        let names = text.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
+        // Without quotes, a name may contain anything but a dot, unlike in a query.
+        let quoted = text.utf8.contains(UInt8(ascii: "\"")) ? try? FieldPath.single(text) : nil
+        let names: [String] =
+            quoted?.names
+            ?? text.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
         guard !names.contains("") else { return nil }
         switch (names[0], names.count) {
         case ("topic", 1): self = .topic
@@ -28,6 +38,8 @@ package enum MessageVariable: LosslessStringConvertible, Equatable, Sendable {
             self = .level(level, includesRest: includesRest)
         case ("header", 2...): self = .header(names[1...].joined(separator: ".").lowercased())
         case ("json", 2...): self = .json(Array(names[1...]))
+        case ("key", 2...): self = .keyField(Array(names[1...]))
+        case ("value", 2...): self = .valueField(Array(names[1...]))
         default: return nil
         }
     }
@@ -40,32 +52,9 @@ package enum MessageVariable: LosslessStringConvertible, Equatable, Sendable {
         case .id: "id"
         case .hash: "hash"
         case .header(let name): "header.\(name)"
-        case .json(let path): "json." + path.joined(separator: ".")
+        case .json(let path): "json.\(FieldPath(list: nil, names: path))"
+        case .keyField(let path): "key.\(FieldPath(list: nil, names: path))"
+        case .valueField(let path): "value.\(FieldPath(list: nil, names: path))"
         }
-    }
-
-    /// - Parameter separator: divides the levels of the topic.
-    func value(in message: Message, separator: Unicode.Scalar) throws(BridgeError) -> String {
-        var value: String?
-        switch self {
-        case .topic: value = message.topic
-        case .level(let level, let includesRest):
-            let levels = message.topic.unicodeScalars
-                .split(separator: separator, omittingEmptySubsequences: false).dropFirst(level - 1)
-            value = levels.prefix(includesRest ? .max : 1).map(String.init).joined(separator: "/")
-        case .key: value = message.key.flatMap { String(validating: $0, as: UTF8.self) }
-        case .id: value = message.id
-        case .hash: value = Fingerprint.of([], body: message.body ?? [])
-        case .header(let name): value = message.headers[name]
-        case .json(let path):
-            guard let object = JSONObject(message.body ?? []) else {
-                throw BridgeError("{\(self)} needs a body that is a valid JSON object")
-            }
-            value = object.scalar(at: path)
-        }
-        guard let value, !value.isEmpty else {
-            throw BridgeError("the message has no text for {\(self)}")
-        }
-        return value
     }
 }

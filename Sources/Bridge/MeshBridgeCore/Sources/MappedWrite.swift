@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+
+/// The write that a message stands for.
+package struct MappedWrite: Equatable, Sendable {
+    package enum Effect: Equatable, Sendable {
+        case put([UInt8], contentType: String)
+        case patch([UInt8])
+        case increment(Int64)
+        case delete
+    }
+
+    package let namespace: String
+    package let site: String?
+    package let key: String
+    package let effect: Effect
+    package let messageID: String?
+
+    package init(
+        namespace: String, site: String?, key: String, effect: Effect, messageID: String? = nil
+    ) {
+        (self.namespace, self.site, self.key) = (namespace, site, key)
+        (self.effect, self.messageID) = (effect, messageID)
+    }
+
+    /// A key that is equal for every delivery of the message, or nil if there is none.
+    ///
+    /// A log entry is identified by its content. A state needs the message's id, because the same
+    /// value may rightly be written again after another.
+    package func idempotencyKey(isLog: Bool, source: String) -> String? {
+        guard let identity = isLog ? "" : messageID else { return nil }
+        let (verb, body): (String, [UInt8]) =
+            switch effect {
+            case .put(let body, let type): ("put \(type)", body)
+            case .patch(let body): ("patch", body)
+            case .increment(let amount): ("increment \(amount)", [])
+            case .delete: ("delete", [])
+            }
+        return Fingerprint.of([source, identity, namespace, site ?? "", key, verb], body: body)
+    }
+}
+
+extension Problem {
+    /// Whether the request itself is at fault, so that a retry would get the same response.
+    package var refusesRequest: Bool {
+        switch ErrorCode(rawValue: code) {
+        case .unauthorised, .revoked, .hostRefused, .tooSlow: false
+        // Without a code of ours, the response came from a proxy.
+        case nil: status == 413
+        default: (400..<500).contains(status) && status != 429
+        }
+    }
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Applies a query's selector to a single JSON value, without an index.
+///
+/// It matches like an index whose fields have no types, except that text is ordered by its bytes.
+package struct ValueSelector: Sendable {
+    private let condition: Condition
+    private let extraction: Extraction
+
+    package init(json: [UInt8]) throws {
+        condition = try QueryReader.selector(json)
+        if let path = condition.uses.map(\.path).first(where: \.isBuiltIn) {
+            throw QueryRefusal("'\(path)' exists only in queries of records")
+        }
+        extraction = Extraction(IndexDefinition(fields: condition.paths.map { .init($0) }))
+    }
+
+    package var paths: Set<FieldPath> { condition.paths }
+
+    /// Returns nil if the result depends on numbers that cannot be compared without rounding.
+    package func matches(_ value: [UInt8]) -> Bool? {
+        let matcher = RowMatcher { $0.utf8.lexicographicallyPrecedes($1.utf8) ? -1 : 1 }
+        let verdict = matcher.verdict(of: condition, on: row(of: extraction.extract(value)))
+        return verdict == .maybe ? nil : verdict == .yes
+    }
+
+    private func row(of extract: Extract) -> IndexedRow {
+        var row = Self.row(fields: extraction.fields, cells: extract.fields)
+        for (index, cell) in extract.members {
+            row.fields[extraction.fields[index].path]?.members.append(cell)
+        }
+        for (list, elements) in zip(extraction.lists, extract.elements) {
+            row.lists[list.path] = elements.map { Self.row(fields: list.fields, cells: $0) }
+        }
+        return row
+    }
+
+    private static func row(fields: [IndexDefinition.Field], cells: [Cell]) -> IndexedRow {
+        var row = IndexedRow()
+        for (field, cell) in zip(fields, cells) {
+            row.fields[field.path.inElement] = IndexedRow.Field(cell, kind: field.kind)
+        }
+        return row
+    }
+}
