@@ -10,13 +10,15 @@ func makeSink(_ settings: SinkSettings, identity: BridgeIdentity) -> any Sink {
     return switch settings.target {
     case .postgres(let target):
         PostgresSink(target, namespaces: settings.filter.namespaces, owner: owner)
-    case .webhook(let broker, let file): WebhookSink(broker, secretFile: file, encoder: encoder)
+    case .webhook(let target): WebhookSink(target, encoder: encoder)
     case .nats(let target, let subject):
         NATSSink(target, subject: subject, owner: owner, encoder: encoder)
-    case .rabbitmq(let target, let key): RabbitMQSink(target, routingKey: key, encoder: encoder)
+    case .rabbitmq(let target, let key):
+        RabbitMQSink(target, routingKey: key, client: client, encoder: encoder)
     case .mqtt(let broker, let topic, let retains):
         MQTTSink(broker, topic: topic, retains: retains, clientID: client, encoder: encoder)
-    case .kafka(let target, let topic): KafkaSink(target, topic: topic, encoder: encoder)
+    case .kafka(let target, let topic):
+        KafkaSink(target, topic: topic, namespaces: settings.filter.namespaces, encoder: encoder)
     }
 }
 
@@ -25,7 +27,7 @@ func makeSource(_ settings: SourceSettings, identity: BridgeIdentity) -> any Sou
     return switch settings.target {
     case .nats(let target, let subject, let consumer):
         NATSSource(target, subject: subject, consumer: consumer ?? client)
-    case .rabbitmq(let target, let queue): RabbitMQSource(target, queue: queue)
+    case .rabbitmq(let target, let queue): RabbitMQSource(target, queue: queue, client: client)
     case .mqtt(let broker, let topics, let id):
         MQTTSource(broker, topics: topics, clientID: id ?? client)
     case .kafka(let target, let topics, let group):

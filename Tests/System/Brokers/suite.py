@@ -152,6 +152,14 @@ class Fixture:
         eventually(lambda: (letters := listed()) is not None and len(letters) == count, f"{count} dead letters")
         return listed()
 
+    def state(self):
+        return {key: value for key, value in {e.key: e.value for e in self.events()}.items() if value != DELETED}
+
+    def assert_becomes(self, probe, expected):
+        with contextlib.suppress(AssertionError):
+            eventually(lambda: probe() == expected, "the expected state", 90)
+        self.assertEqual(probe(), expected)
+
     def kill_everything(self, bridge, connector, arrived):
         """Kill the bridge, the target and each meshd in turn. `arrived` must grow after each."""
 
@@ -196,14 +204,6 @@ class SinkSuite(Fixture):
     def prepare_example(self):
         """Prepare the target for the manual's example, and return the port to use instead of the usual one."""
         return self.server.port
-
-    def state(self):
-        return {key: value for key, value in {e.key: e.value for e in self.events()}.items() if value != DELETED}
-
-    def assert_becomes(self, probe, expected):
-        with contextlib.suppress(AssertionError):
-            eventually(lambda: probe() == expected, "the expected state", 90)
-        self.assertEqual(probe(), expected)
 
     def test_snapshot_and_changes_arrive_unaltered_under_the_units_filter(self):
         menu, other = self.namespace(self.name, "register"), self.namespace(f"{self.name}-other", "register")

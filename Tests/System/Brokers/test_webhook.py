@@ -1,166 +1,136 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The webhook sink, verified by the Standard Webhooks library, and what does not depend on the target."""
+"""The webhook sink, against Python's HTTP server and Debian's tinyproxy."""
 
-import base64
-import filecmp
-import json
-import os
+import socket
 import ssl
 import threading
+import time
 import unittest
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+import faults
 import suite
 from harness import eventually, free_port
-from standardwebhooks import Webhook
-
-SECRET = "whsec_" + base64.b64encode(os.urandom(32)).decode()
+from receiver import SECRET, Handler, WebhookFixture, new_secret
 
 
-class Handler(BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
+class WebhookTests(WebhookFixture, faults.SinkFaults, suite.SinkSuite, unittest.TestCase):
+    def limit(self, sink, room):
+        free = threading.Semaphore(room)
+        self.server.respond = lambda request: request.accept() if free.acquire(False) else request.reply(503)
+        return lambda: free.acquire(False) or free.release(room)
 
-    def do_POST(self):
-        body = self.rfile.read(int(self.headers["Content-Length"]))
-        receiver = self.server.receiver
-        if self.server is not receiver.listener:  # A connection from before a stop.
-            self.close_connection = True
-            return
-        Webhook(SECRET).verify(body, dict(self.headers))
-        is_refused = len(body) > receiver.bytes_max
-        if not is_refused:
-            receiver.bodies.setdefault(self.path, []).append(body)
-        self.send_response(413 if is_refused else 200)
-        self.send_header("Content-Length", "0")
-        self.end_headers()
+    def deny(self, sink):
+        file = self.sandbox.path / f"{self.name}.secret"
+        file.write_text(new_secret())
+        sink["secret_file"] = str(file)
+        return lambda: file.write_text(SECRET)
 
-    def log_message(self, *_):
-        pass
-
-
-class Receiver:
-    def __init__(self, tls):
-        self.port, self.bodies, self.bytes_max = free_port(), {}, 1 << 20
-        self.context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-        self.context.load_cert_chain(tls.cert, tls.key)
-
-    def start(self):
-        self.listener = ThreadingHTTPServer(("127.0.0.1", self.port), Handler)
-        self.listener.receiver = self
-        self.listener.socket = self.context.wrap_socket(self.listener.socket, server_side=True)
-        threading.Thread(target=self.listener.serve_forever, daemon=True).start()
-
-    def stop(self):
-        listener, self.listener = self.listener, None
-        listener.shutdown()
-        listener.socket.close()
-
-
-class WebhookTests(suite.SinkSuite, unittest.TestCase):
-    @classmethod
-    def start_target(cls):
-        cls.server = Receiver(cls.tls)
-        cls.server.start()
-        # As during a rotation, the receiver knows only one of two secrets.
-        (cls.sandbox.path / "secret").write_text(f"whsec_{base64.b64encode(os.urandom(24)).decode()}\n{SECRET}\n")
-
-    def sink(self, *namespaces):
-        url = f"https://localhost:{self.server.port}/{self.name}?a=b"
-        files = {"secret_file": "secret", "ca_file": str(self.tls.cert)}
-        return {"type": "webhook", "url": url, "namespaces": namespaces} | files
-
-    def events(self):
-        return list(filter(None, map(suite.from_cloud_event, self.server.bodies.get(f"/{self.name}?a=b", []))))
-
-    def refuse_large(self, sink):
-        self.server.bytes_max = 10_000
-        return lambda: setattr(self.server, "bytes_max", 1 << 20)
-
-    def test_status_shows_the_lag_of_a_stuck_sink(self):
-        orders = self.namespace(self.name, "log")
-        self.put(orders, "old", 0)
-        bridge = self.bridge(sinks={"out": self.sink(orders) | {"start": "now"}})
-        bridge.start()
-        bridge.wait_for("running", "out")
+    def recreate(self, sink):
+        """A redeployed receiver drops its connections, and at first lacks the route."""
         self.server.stop()
-        try:
-            writes = [{"op": "put", "key": f"{number}", "value": number} for number in range(7)]
-            self.first.http("POST", "/v1/batch", {"namespace": orders, "writes": writes})
-            status = eventually(lambda: (s := self.status("out")).get("lag_events") and s["error"] and s, "the lag")
-            self.assertEqual((status["state"], status["lag_events"]), ("retrying", 7))
-            self.assertGreater(status["lag_seconds"], 0)
-            table = self.first.ctl("bridge", "status", check=False)
-            self.assertEqual(table.returncode, 2)
-            self.assertRegex(table.stdout, rf"{self.name}/out +sink +webhook +retrying +7 .*cannot reach the webhook")
-        finally:
-            self.server.start()
-        self.assert_becomes(self.state, {f"{number}": number for number in range(7)})
-        expected = {"bridge": self.name, "connector": "out", "direction": "sink", "type": "webhook", "state": "running"}
-        expected |= {"lag_events": 0, "lag_seconds": 0, "dead_letters": 0, "error": None, "updated_ms": 0}
-        path = f"/v1/records/meshbridge/status/{self.name}/out"
-        self.assert_becomes(lambda: self.first.http("GET", path).json() | {"updated_ms": 0}, expected)
+        self.respond_first(*[lambda request: request.reply(404)] * 3)
+        self.server.start()
 
-    def test_replay_does_not_undo_a_later_state(self):
-        menu = self.namespace(self.name, "register")
-        sink = self.sink(menu)
-        allow = self.refuse_large(sink)
-        self.put(menu, "large", "x" * 20_000)
-        self.bridge(sinks={"out": sink}).start()
-        self.dead_letters("out", 1)
-        allow()
-        self.put(menu, "large", "newer")
-        self.assert_becomes(self.state, {"large": "newer"})
-        self.first.ctl("bridge", "replay", f"{self.name}/out", "--all")
-        self.dead_letters("out", 0)
-        self.assertEqual(len(self.events()), 1)
+    def respond_first(self, *responders):
+        """Use each responder once, and then accept. Return the list of the requests' times."""
+        times, remaining = [], iter(responders)
 
-    def test_check_prints_commands_that_make_it_pass(self):
-        bridge = self.bridge(sinks={"out": self.sink(self.namespace(self.name, "log"))})
-        bridge.settings["name"] = "fresh"
-        bridge.settings["mesh"] |= {"namespace": "fresh", "token_file": "fresh.token"}
-        del bridge.settings["mesh"]["url"][1]
-        result = bridge.check()
-        self.assertEqual(result.returncode, 1)
-        namespace, token = (line.split()[1:] for line in result.stdout.splitlines() if line.startswith("  meshctl"))
-        self.first.ctl(*namespace, f"--keys={self.mesh.keys}")
-        self.first.ctl(*token)
-        self.assertEqual(bridge.check().returncode, 0, bridge.check().stdout)
-        self.assertEqual(self.records("fresh", self.first), [])
-        bridge.start()
-        bridge.wait_for("running", "out")
+        def respond(request):
+            times.append(time.monotonic())
+            next(remaining, Handler.accept)(request)
 
-    def test_check_finds_a_source_whose_every_write_would_be_refused(self):
-        source = {"type": "mqtt", "url": "mqtt://127.0.0.1:1", "topic": "#", "key": "{topic}"}
-        source["namespace"] = self.namespace(self.name, "register", "all")
-        faults = {"site": {"site": "s1"}, "operation": {"operation": "increment", "amount": "1", "id": "{hash}"}}
-        report = self.bridge(sources={name: source | fault for name, fault in faults.items()}).check().stdout
-        self.assertRegex(report, "failed  source site: .* is shared between sites")
-        self.assertIn("failed  source operation: the operation 'increment' does not apply to the register", report)
+        self.server.respond = respond
+        return times
 
-    def test_check_finds_a_missing_write_permission_without_writing(self):
-        names = [self.namespace(f"{self.name}-{merge}", merge) for merge in ("log", "counter", "fields", "register")]
-        source = {"type": "mqtt", "url": "mqtt://127.0.0.1:1", "topic": "#", "key": "{topic}"}
-        bridge = self.bridge(sources={name: source | {"namespace": name} for name in names})
-        del bridge.settings["mesh"]["url"][1]
-        self.assertIn("ok      mesh", bridge.check().stdout)
-        self.assertEqual([self.records(name, self.first) for name in names], [[]] * 4)
-        grants = ["--allow=*:r", "--allow=_mesh:r", "--allow=meshbridge:w"]
-        self.first.ctl("token", "create", *grants, "--out=reader.token")
-        bridge.settings["mesh"]["token_file"] = "reader.token"
-        self.assertIn("failed  mesh: the mesh responded forbidden", bridge.check().stdout)
+    def start_sink(self, keys, *wrapper, **settings):
+        self.append(self.namespace(self.name, "log"), keys)
+        bridge = self.bridge(sinks={"out": self.sink(self.name) | settings})
+        bridge.start(*wrapper)
+        return bridge
 
-    def test_invalid_configuration_names_its_line(self):
-        file = self.sandbox.path / "bad.yaml"
-        file.write_text(f"name: a\nmesh: {json.dumps({'url': 'http://127.0.0.1:1'})}\nsinks:\n  out:\n    type: ftp\n")
-        result = self.sandbox.run("meshbridge", "--config", file, check=False)
-        self.assertEqual(result.returncode, 78)
-        self.assertIn("line 5: sinks.out.type: must be one of postgres,", result.stderr)
+    def test_only_the_status_line_decides(self):
+        def raw(response, closes):
+            def respond(request):
+                request.store()
+                request.wfile.write(b"HTTP/1.1 " + response)
+                request.close_connection = closes
 
-    def test_only_meshbridge_links_the_broker_libraries(self):
-        for program in ("meshd", "meshctl", "meshbridge"):
-            linked = self.sandbox.run("/usr/bin/ldd", self.sandbox.programs / program).stdout
-            is_server = filecmp.cmp(self.sandbox.programs / program, self.sandbox.programs / "meshd")
-            for library in ("libpq.", "libnats.", "librabbitmq.", "librdkafka."):
-                # With the trait Postgres, meshd has a use of its own for libpq. A release build makes it meshctl too.
-                if library != "libpq." or not is_server:
-                    self.assertEqual(library in linked, program == "meshbridge", f"{program}: {library}")
+            return respond
+
+        problem = b'{"type":"about:blank","title":"Bad","status":400,"code":"invalid","detail":"later"}'
+        self.respond_first(
+            raw(b"200 OK\r\n\r\n", closes=True),
+            raw(b"200 OK\r\n\r\n", closes=False),
+            raw(b"202 Accepted\r\nContent-Length: 9\r\n\r\ncut", closes=True),
+            raw(b"103 Early Hints\r\n\r\nHTTP/1.1 200 OK\r\n\r\n" + b"x" * 100_000, closes=True),
+            lambda request: request.reply(503, {"Content-Type": "application/problem+json"}, problem),
+            lambda request: request.reply(302, {"Location": "/"}),
+        )
+        keys = faults.numbered(6)
+        self.assert_delivered(self.start_sink(keys), keys)
+
+    def test_retry_after_is_honoured_in_seconds_and_as_a_date_of_a_wrong_clock(self):
+        dates = {"Date": "Sat, 01 Jan 2000 00:00:00 GMT", "Retry-After": "Sat, 01 Jan 2000 00:00:02 GMT"}
+        times = self.respond_first(lambda r: r.reply(503, {"Retry-After": 2}), lambda r: r.reply(429, dates))
+        self.assert_delivered(self.start_sink(["one"]), ["one"])
+        self.assertGreaterEqual(min(times[1] - times[0], times[2] - times[1]), 2)
+
+    def test_gone_stops_the_sink_until_it_is_resumed(self):
+        times = self.respond_first(lambda request: request.reply(410))
+        bridge = self.start_sink(["one", "two"])
+        self.assertIn("410", self.wait_for_error("out"))
+        self.assertEqual(len(times), 1)
+        self.first.ctl("bridge", "resume", f"{self.name}/out")
+        self.assert_delivered(bridge, ["one", "two"])
+
+    def test_requests_carry_custom_headers_and_the_client_certificate(self):
+        seen = []
+        self.respond_first(lambda r: (seen.append((r.headers, r.connection.getpeercert())), r.accept()))
+        self.server.context.load_verify_locations(self.tls.cert)
+        self.server.context.verify_mode = ssl.CERT_OPTIONAL
+        (self.sandbox.path / "api.key").write_text("k-123\r\n")
+        settings = {"headers": {"X-Shop": "soho", "content-type": "application/json"}}
+        settings |= {"header_files": {"X-Api-Key": "api.key"}, "cert_file": "tls.crt", "key_file": "tls.key"}
+        self.assert_delivered(self.start_sink(["one"], **settings), ["one"])
+        [(headers, certificate)] = seen
+        values = [headers.get_all(name) for name in ("X-Shop", "Content-Type", "X-Api-Key")]
+        self.assertEqual(values, [["soho"], ["application/json"], ["k-123"]])
+        self.assertEqual(certificate["subjectAltName"], (("DNS", "localhost"),))
+
+    def test_invalid_headers_and_proxies_are_refused(self):
+        bridge = self.bridge()
+        for settings, reason in [
+            ({"headers": {"X-A": "1\r\nX-B: 2"}}, "must be one line"),
+            ({"headers": {"X A": "1"}}, "not a valid header name"),
+            ({"headers": {"Webhook-Id": "1"}}, "is set by meshbridge"),
+            ({"headers": {"X-A": "1"}, "header_files": {"x-a": "secret"}}, "by another setting"),
+            ({"proxy": "localhost:1"}, "must be http://HOST:PORT"),
+            ({"proxy": "http://a:b@localhost:1"}, "must not contain credentials"),
+        ]:
+            bridge.settings["sinks"] = {"out": self.sink("orders") | settings}
+            self.assertIn(reason, bridge.check().stderr)
+
+    def test_proxy_is_used_only_as_configured(self):
+        port, config, log = free_port(), self.sandbox.path / "proxy.conf", self.sandbox.path / "proxy.log"
+        config.write_text(f"Listen 127.0.0.1\nPort {port}\nConnectPort {self.server.port}\nBasicAuth shop se-cret\n")
+        self.sandbox.spawn("/usr/bin/tinyproxy", "-d", "-c", config, log=log)
+        eventually(lambda: socket.create_connection(("127.0.0.1", port)), "tinyproxy").close()
+        (self.sandbox.path / "proxy.password").write_text("se-cret\n")
+        url, keys = f"http://127.0.0.1:{port}", ["direct"]
+        environment = ["/usr/bin/env", f"https_proxy={url}", "no_proxy=", "NO_PROXY="]
+        bridge = self.start_sink(keys, *environment)
+        self.assert_delivered(bridge, keys)
+        self.assertNotIn("CONNECT localhost", log.read_text())
+
+        sink = bridge.settings["sinks"]["out"]
+        sink["proxy"] = url
+        self.assertRegex(bridge.check().stdout, "failed  sink out: .*407")
+        for proxy, wrapper in [(url, suite.CONFINED), ("environment", environment)]:
+            bridge.stop()
+            tunnels = log.read_text().count("CONNECT localhost")
+            sink |= {"proxy": proxy, "proxy_username": "shop", "proxy_password_file": "proxy.password"}
+            keys.append(f"proxied/{len(keys)}")
+            self.append(self.name, keys[-1:])
+            bridge.start(*wrapper)
+            self.assert_delivered(bridge, keys)
+            self.assertGreater(log.read_text().count("CONNECT localhost"), tunnels)

@@ -59,6 +59,7 @@ _IMPORTERS: Mapping[str, tuple[str, ...]] = {
     "CNIOBoringSSL": ("MeshX509/",),
     "CNATS": ("meshbridge/",),
     "CRabbitMQ": ("meshbridge/",),
+    "CCurl": ("meshbridge/",),
     "CRdKafka": ("meshbridge/",),
 }
 

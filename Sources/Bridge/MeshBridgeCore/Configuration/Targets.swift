@@ -3,7 +3,7 @@
 /// Where a sink delivers.
 package enum SinkTarget: Sendable {
     case postgres(PostgresSettings)
-    case webhook(Broker, secretFile: String)
+    case webhook(WebhookSettings)
     case nats(NATSSettings, subject: Route)
     case rabbitmq(RabbitMQSettings, routingKey: Route)
     case mqtt(Broker, topic: Route, retains: Bool)
@@ -15,28 +15,20 @@ package enum SinkTarget: Sendable {
         }
         switch type {
         case "postgres": self = .postgres(try PostgresSettings(&section))
-        case "webhook":
-            let broker = try Broker(&section, schemes: .http)
-            guard broker.credentials.identity == nil, broker.addresses.count == 1 else {
-                throw section.failure(nil, "a webhook takes one URL and no client certificate")
-            }
-            guard let file = try section.file("secret_file") else {
-                throw section.failure("secret_file", "is required")
-            }
-            self = .webhook(broker, secretFile: file)
+        case "webhook": self = .webhook(try WebhookSettings(&section))
         case "nats":
             let subject = try route("subject", .dotted, default: "holdfast.{namespace}.{site}")
             self = .nats(try NATSSettings(&section), subject: subject)
         case "rabbitmq":
             let key = try route("routing_key", .dotted, default: "holdfast.{namespace}.{site}")
-            self = .rabbitmq(try RabbitMQSettings(&section), routingKey: key)
+            self = .rabbitmq(try RabbitMQSettings(&section, isSink: true), routingKey: key)
         case "mqtt":
             let topic = try route("topic", .slashed, default: "holdfast/{namespace}/{site}/{key}")
             let broker = try Broker(&section, schemes: .mqtt)
             self = .mqtt(broker, topic: topic, retains: try section.flag("retain"))
         case "kafka":
             let topic = try route("topic", .kafka, default: "holdfast.{namespace}")
-            self = .kafka(try KafkaSettings(&section), topic: topic)
+            self = .kafka(try KafkaSettings(&section, isSink: true), topic: topic)
         default:
             throw section.failure(
                 "type", "must be one of postgres, webhook, nats, rabbitmq, mqtt, kafka")

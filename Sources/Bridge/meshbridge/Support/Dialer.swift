@@ -5,7 +5,6 @@ import MeshBridgeCore
 import MeshTLS
 import NIOCore
 import NIOPosix
-import NIOTLS
 
 /// Opens TCP connections, with TLS where the URL asks for it.
 enum Dialer {
@@ -38,33 +37,5 @@ enum Dialer {
         let first = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
         return TLSError.reason(of: first)
             ?? (first as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(first)"
-    }
-
-    /// Connects, completes the TLS handshake if there is one, and disconnects.
-    static func probe(_ broker: Broker) async throws {
-        let (outcome, continuation) = AsyncThrowingStream.makeStream(of: Never.self)
-        let (channel, _) = try await connect(broker, attempt: 0) { HandshakeWatcher(continuation) }
-        defer { channel.close(promise: nil) }
-        guard broker.usesTLS else { return }
-        channel.eventLoop.scheduleTask(in: timeout) {
-            continuation.finish(throwing: BridgeError("the TLS handshake timed out"))
-        }
-        for try await _ in outcome {}
-    }
-}
-
-private final class HandshakeWatcher: ChannelInboundHandler {
-    typealias InboundIn = ByteBuffer
-
-    private let outcome: AsyncThrowingStream<Never, any Error>.Continuation
-
-    init(_ outcome: AsyncThrowingStream<Never, any Error>.Continuation) { self.outcome = outcome }
-
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if case TLSUserEvent.handshakeCompleted = event { outcome.finish() }
-    }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        outcome.finish(throwing: BridgeError("TLS failed: \(Dialer.reason(of: error))"))
     }
 }
