@@ -80,7 +80,7 @@ package struct BridgeSettings: Sendable {
         guard !sink.echoes, let broker = sink.target.broker else { return [] }
         return sources.filter {
             $0.type == sink.type
-                && $0.target.broker.addresses.contains(where: broker.addresses.contains)
+                && $0.target.broker?.addresses.contains(where: broker.addresses.contains) == true
         }.map(\.name)
     }
 
@@ -117,7 +117,7 @@ package struct MeshSettings: Sendable {
 /// Which events a sink receives.
 package struct FeedFilter: Sendable {
     package let namespaces: [String]
-    let sites: [String]
+    package let sites: [String]
     let prefix: String?
     let start: FeedRequest.Start
     /// A label. Changing it sends all current records again.
@@ -178,6 +178,7 @@ package struct SourceSettings: Sendable {
         target = try SourceTarget(&section, type: type)
         mapping = try Mapping(
             &section, separator: type == "mqtt" ? "/" : ".", stateNamespace: stateNamespace)
+        if case .postgres(let table) = target { try table.validate(mapping, in: section) }
         ack = try section.optional("ack") { text in
             guard (["local", "central"] + (1...16).map { "site:\($0)" }).contains(text) else {
                 throw BridgeError("must be local, central, or site:1 to site:16")

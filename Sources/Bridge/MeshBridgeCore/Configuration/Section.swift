@@ -54,16 +54,21 @@ struct Section {
 
     /// The content of each entry of the mapping `name`, without layout, comments or key order.
     func definitions(in name: String) -> [String: String] {
-        func content(_ node: YAMLNode) -> String {
-            if let scalar = node.scalar {
-                return node.isNull ? "~" : scalar.string.debugDescription
-            }
-            let entries = node.mapping?.map { content($0.key) + ":" + content($0.value) }.sorted()
-            return "[\((entries ?? node.sequence?.map(content) ?? []).joined(separator: ","))]"
+        (entry(name)?.value.mapping ?? []).reduce(into: [:]) {
+            $0[$1.key.scalar?.string ?? ""] = name + Self.content($1.value)
         }
-        return (entry(name)?.value.mapping ?? []).reduce(into: [:]) {
-            $0[$1.key.scalar?.string ?? ""] = name + content($1.value)
-        }
+    }
+
+    /// Identifies the content of all settings but the named ones.
+    func fingerprint(ignoring ignored: Set<String>) -> String {
+        let entries = names.filter { !ignored.contains($0) }.sorted().compactMap(entry)
+        return Fingerprint.of(entries.flatMap { [$0.key, $0.value] }.map(Self.content))
+    }
+
+    private static func content(_ node: YAMLNode) -> String {
+        if let scalar = node.scalar { return node.isNull ? "~" : scalar.string.debugDescription }
+        let entries = node.mapping?.map { content($0.key) + ":" + content($0.value) }.sorted()
+        return "[\((entries ?? node.sequence?.map(content) ?? []).joined(separator: ","))]"
     }
 
     private func entry(_ name: String?) -> YAMLNode.Entry? {

@@ -2,12 +2,10 @@
 
 import FoundationEssentials
 import MeshBasics
+import MeshYAML
 
 /// A setting as a flag, a variable or a file gives it, converted to the setting's type.
 struct GivenSetting {
-    private static let flagWords: [String: Bool] = [
-        "true": true, "yes": true, "on": true, "false": false, "no": false, "off": false,
-    ]
     private static let typographicQuotes = "“”„‘’‚«»"
 
     let setting: Setting
@@ -38,7 +36,7 @@ struct GivenSetting {
             }
             value = .text(text)
         case .number: value = Int(word.replacing(/\.0+$/, with: "")).map { .number($0) }
-        case .boolean: value = Self.flagWords[word.lowercased()].map { .boolean($0) }
+        case .boolean: value = SettingsText.flagWords[word.lowercased()].map { .boolean($0) }
         case .list:
             try self.init(
                 setting, items: word.split(separator: ",").map(String.init), origin: origin)
