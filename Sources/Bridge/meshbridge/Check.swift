@@ -22,6 +22,9 @@ struct Check: AsyncParsableCommand {
         let isMeshReady = await Self.passes("mesh") {
             let mesh = try MeshSession(settings)
             identity = try await mesh.identify()
+            if let own = try await mesh.policy(of: mesh.namespace) {
+                Self.warn("mesh", try SiteReadiness.check(own: own))
+            }
             try await Self.checkAccess(settings, mesh)
             session = mesh
         }
@@ -31,8 +34,9 @@ struct Check: AsyncParsableCommand {
             results.append(await Self.passes("sink \(sink.name)") { try await target.check() })
         }
         for source in settings.sources {
-            let target = makeSource(source, identity: identity)
+            let target = makeSource(source, identity: identity, mesh: session, monitor: nil)
             let isReady = await Self.passes("source \(source.name)") {
+                if let session { try await Self.checkAck(of: source, session) }
                 if let session { try await Self.check(source.mapping, session) }
                 try await target.check()
             }
@@ -43,12 +47,35 @@ struct Check: AsyncParsableCommand {
     }
 
     private static func passes(_ name: String, _ check: () async throws -> Void) async -> Bool {
-        do { try await check() } catch {
+        do { try await check() } catch let unmet as UnmetRequirements {
+            Log.print("failed  \(name): the database is not prepared:", to: .output)
+            for line in unmet.script { Log.print("  \(line)", to: .output) }
+            return false
+        } catch {
             Log.print("failed  \(name): \(describe(error))", to: .output)
             return false
         }
         Log.print("ok      \(name)", to: .output)
         return true
+    }
+
+    private static func warn(_ name: String, _ warning: String?) {
+        if let warning { Log.print("warning \(name): \(warning)", to: .output) }
+    }
+
+    private static func checkAck(of source: SourceSettings, _ mesh: MeshSession) async throws {
+        var ack = source.ack
+        if ack == nil, let name = source.mapping.namespace.constant {
+            ack = try await mesh.policy(of: name)?.ack
+        }
+        guard let ack else { return }
+        let site = try await mesh.site.ask { client in
+            let status = try await client.status()
+            let peers = try await client.peers().peers.filter { $0.site == status.site }
+            return SiteReadiness(
+                servers: peers.map(\.state), reachesCentre: status.centreReachable != false)
+        }
+        warn("source \(source.name)", try site.check(ack: ack))
     }
 
     private static func checkAccess(_ settings: BridgeSettings, _ mesh: MeshSession) async throws {

@@ -15,7 +15,7 @@ struct Main: AsyncParsableCommand {
         commandName: "meshbridge",
         abstract: "Connect a Holdfast mesh to message brokers, databases and webhooks.",
         discussion: """
-            Use 'meshctl bridge' to see lag and to replay dead letters.
+            Use 'meshctl bridge' to see lag, to pause connectors and to replay dead letters.
 
             Exit codes: 0 success, 1 error, 64 usage error, 78 invalid configuration.
             """,
@@ -37,16 +37,12 @@ struct ConfigurationOption: ParsableArguments {
     @Option(help: "The configuration file.") var config = "/etc/meshbridge/bridge.yaml"
 
     func settings() throws -> BridgeSettings {
-        let directory = URL(fileURLWithPath: config).deletingLastPathComponent().path
-        let yaml = try Self.orExit("") { try TextFile.read(config) }
-        return try Self.orExit("\(config): ") {
-            try BridgeSettings(yaml: yaml, directory: directory)
-        }
+        try Self.orExit { try BridgeSettings(path: config) }
     }
 
-    static func orExit<Value>(_ prefix: String, _ body: () throws -> Value) throws -> Value {
+    static func orExit<Value>(_ body: () throws -> Value) throws -> Value {
         do { return try body() } catch {
-            Log.print("meshbridge: \(prefix)\(describe(error))", to: .errors)
+            Log.print("meshbridge: \(describe(error))", to: .errors)
             throw invalid
         }
     }
@@ -54,7 +50,7 @@ struct ConfigurationOption: ParsableArguments {
 
 struct Run: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Run the connectors until SIGTERM or SIGINT.")
+        abstract: "Run the connectors until SIGTERM or SIGINT. SIGHUP reloads the settings.")
 
     /// A broker library may be blocked in a call. Ending in the middle of it loses nothing.
     private static let shutdownSeconds = 8
@@ -62,12 +58,18 @@ struct Run: AsyncParsableCommand {
     @OptionGroup var file: ConfigurationOption
 
     func run() async throws {
-        let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
+        let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint, .sighup)
         let settings = try file.settings()
-        let mesh = try ConfigurationOption.orExit("") { try MeshSession(settings) }
+        let mesh = try ConfigurationOption.orExit { try MeshSession(settings) }
+        let bridge = Bridge(settings, path: file.config, mesh: mesh)
         try await withThrowingTaskGroup { group in
-            group.addTask { try await Bridge(settings: settings, mesh: mesh).run() }
-            group.addTask { for await _ in signals { break } }
+            group.addTask { try await bridge.run() }
+            group.addTask {
+                for await signal in signals {
+                    guard signal == .sighup else { break }
+                    await bridge.requestReload()
+                }
+            }
             try await group.next()
             DispatchQueue(label: "shutdown")
                 .asyncAfter(deadline: .now() + .seconds(Self.shutdownSeconds)) { _exit(0) }

@@ -4,17 +4,25 @@
 package struct ConnectorKeys: Sendable {
     package static let defaultNamespace = "meshbridge"
     package static let statusPrefix = "status/"
+    package static let controlPrefix = "control/"
 
+    private let bridge: String
     private let path: String
 
-    package init(bridge: String, connector: String) { path = "\(bridge)/\(connector)" }
+    package init(bridge: String, connector: String) {
+        self.bridge = bridge
+        path = "\(bridge)/\(connector)"
+    }
+
+    /// Holds the latest `ConnectorRequest` to reload, which concerns all of a bridge's connectors.
+    package static func reload(bridge: String) -> String { controlPrefix + bridge }
 
     /// Holds a `ConnectorStatus`.
     package var status: String { Self.statusPrefix + path }
     /// Holds the `ConnectorStatus` of a second process with the same bridge name.
     package var secondaryStatus: String { status + "/secondary" }
     /// Prefix of the gap and of operators' requests.
-    package var controls: String { "control/\(path)/" }
+    package var controls: String { "\(Self.controlPrefix)\(path)/" }
     /// Holds a `ConnectorGap`.
     package var gap: String { controls + "gap" }
     /// Prefix of the progress journal.
@@ -26,7 +34,8 @@ package struct ConnectorKeys: Sendable {
 
     /// Holds the latest `ConnectorRequest` of its kind. A pause and a resume replace each other.
     package func control(_ action: ConnectorRequest.Action) -> String {
-        controls + (action == .resume ? .pause : action).rawValue
+        if action == .reload { return Self.reload(bridge: bridge) }
+        return controls + (action == .resume ? .pause : action).rawValue
     }
 
     /// Holds one part of a dead letter's message.

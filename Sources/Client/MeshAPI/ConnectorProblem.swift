@@ -58,5 +58,5 @@ extension ConnectorStatus {
         return problems
     }
 
-    private func isLive(nowMs: UInt64) -> Bool { state != .stopped && !isStale(nowMs: nowMs) }
+    func isLive(nowMs: UInt64) -> Bool { state != .stopped && !isStale(nowMs: nowMs) }
 }

@@ -28,4 +28,23 @@ package struct ConnectorRequest: Codable, Equatable, Sendable {
         self.action = action
         self.target = target
     }
+
+    /// The answer in the statuses of one bridge, or nil while it is outstanding. A standby's answer
+    /// counts only for a reload, which every live process must carry out.
+    package func outcome(in reports: [ConnectorStatus], nowMs: UInt64) -> Answer? {
+        let answered = reports.filter { $0.answer(to: self) != nil }
+        guard action == .reload else {
+            return answered.first { $0.secondary != true }?.answer(to: self)
+        }
+        let answers = answered.compactMap { $0.answer(to: self) }
+        if let refused = answers.first(where: { $0.refusal != nil }) { return refused }
+        let live = Set(reports.filter { $0.isLive(nowMs: nowMs) }.map(\.instance))
+        return live.isSubset(of: answered.map(\.instance)) ? answers.first : nil
+    }
+}
+
+extension ConnectorStatus {
+    package func answer(to request: ConnectorRequest) -> ConnectorRequest.Answer? {
+        answers?.first { $0.id == request.id }
+    }
 }

@@ -30,9 +30,10 @@ class CheckTests(WebhookFixture, unittest.TestCase):
             self.server.start()
         self.assert_becomes(self.state, {f"{number}": number for number in range(7)})
         expected = {"bridge": self.name, "connector": "out", "direction": "sink", "type": "webhook", "state": "running"}
-        expected |= {"lag_events": 0, "lag_seconds": 0, "dead_letters": 0, "error": None, "updated_ms": 0}
+        expected |= {"lag_events": 0, "lag_seconds": 0, "dead_letters": 0, "error": None}
+        varying = {"updated_ms", "instance", "process", "erasures"}
         path = f"/v1/records/meshbridge/status/{self.name}/out"
-        self.assert_becomes(lambda: self.first.http("GET", path).json() | {"updated_ms": 0}, expected)
+        self.assert_becomes(lambda: {k: v for k, v in self.first.http("GET", path).json().items() if k not in varying}, expected)
 
     def test_replay_does_not_undo_a_later_state(self):
         menu = self.namespace(self.name, "register")
@@ -82,6 +83,41 @@ class CheckTests(WebhookFixture, unittest.TestCase):
         self.first.ctl("token", "create", *grants, "--out=reader.token")
         bridge.settings["mesh"]["token_file"] = "reader.token"
         self.assertIn("failed  mesh: the mesh responded forbidden", bridge.check().stdout)
+
+    def test_check_finds_an_ack_out_of_reach(self):
+        source = {"type": "mqtt", "url": "mqtt://127.0.0.1:1", "topic": "#", "key": "{topic}"}
+        source["namespace"] = self.namespace(self.name, "register")
+        report = self.bridge(sources={f"of{n}": source | {"ack": f"site:{n}"} for n in (2, 3)}).check().stdout
+        self.assertIn("failed  source of3: the ack site:3 needs 3 servers, but the site has 2", report)
+        self.assertNotIn("site:2", report)
+
+    def test_check_finds_an_unsuitable_namespace_for_the_bridge(self):
+        bridge = self.bridge(sinks={"out": self.sink(self.namespace(self.name, "log"))})
+        del bridge.settings["mesh"]["url"][1]
+        for merge, writers, expected in [
+            ("log", "any", "failed  mesh: .* would expire progress and dead letters after 30d"),
+            ("register", "site", "warning mesh: .* '--writers any' .*\nok      mesh"),
+        ]:
+            name = bridge.settings["mesh"]["namespace"] = f"{self.name}-{merge}"
+            policy = ["--audience=site", f"--writers={writers}", f"--merge={merge}", "--retain=30d"]
+            self.first.ctl("namespace", "create", name, f"--keys={self.mesh.keys}", *policy)
+            self.assertRegex(bridge.check().stdout, expected)
+
+    def test_configuration_is_read_as_editors_save_it(self):
+        file = self.sandbox.path / "edited.yaml"
+        text = "name: a\nmesh:\n  url: http://127.0.0.1:1\nsinks:\n  out:\n    type: mqtt\n"
+        text += "    url: mqtt://127.0.0.1:1\n    topic: a\n    namespaces: a\n    echo: False\n"
+        for content, complaint in [
+            (text.encode("utf-16"), "^$"),
+            (("# caf\xe9\n" + text.replace("False", "yes")).encode("latin-1"), "^$"),
+            (text.replace("topic: a", "topic: caf\xe9").encode("latin-1"), "line 8: .* save the file as UTF-8"),
+            (text.replace("  url: h", "\turl: h").encode(), "line 3: .* indent with spaces"),
+            (text.replace("  url: h", "\xa0\xa0url: h").encode(), "line 3: .* no-break space"),
+            (f"```yaml\n{text}```\n".encode(), "line 1: .* Markdown fence"),
+        ]:
+            file.write_bytes(content)
+            result = self.sandbox.run("meshbridge", "check", "--offline", "--config", file, check=False)
+            self.assertRegex(result.stderr, complaint)
 
     def test_invalid_configuration_names_its_line(self):
         file = self.sandbox.path / "bad.yaml"

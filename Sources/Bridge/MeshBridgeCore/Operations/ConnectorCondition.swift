@@ -12,7 +12,7 @@ package struct ConnectorCondition: Sendable {
         case disconnected
     }
 
-    /// What the connector reports about itself, without pauses, the gap and answers.
+    /// The status without pauses and the gap. Its only answer is the bridge's to a reload.
     package var reported: ConnectorStatus
     package var role = Role.disconnected
     /// Why the connector has paused itself.
@@ -27,8 +27,11 @@ package struct ConnectorCondition: Sendable {
     package var status: ConnectorStatus {
         var status = reported
         status.gap = request(.acknowledge)?.target == storedGap?.id ? nil : storedGap
-        status.answers = answers.isEmpty ? nil : answers
-        guard role != .standby else { return status }
+        if !answers.isEmpty { status.answers = (reported.answers ?? []) + answers }
+        guard role != .standby else {
+            if request(.pause) != nil { status.pausedBy = .operator }
+            return status
+        }
         // An active connector may still be delivering until it has noticed the pause.
         if request(.pause) != nil, role != .active || pending(.pause) == nil {
             let cause = (ownPause ?? reported.error).map { "; \($0)" } ?? ""
@@ -88,7 +91,7 @@ package struct ConnectorCondition: Sendable {
         return true
     }
 
-    package mutating func answer(_ request: ConnectorRequest, refusal: String? = nil) {
+    private mutating func answer(_ request: ConnectorRequest, refusal: String? = nil) {
         inherit([ConnectorRequest.Answer(id: request.id, refusal: refusal)])
     }
 

@@ -1,60 +1,150 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
 
-/// Runs all connectors of a configuration until it is cancelled. One that fails stalls no other.
-struct Bridge {
-    let settings: BridgeSettings
-    let mesh: MeshSession
+/// Runs all connectors of a configuration until it is cancelled, and reloads it on request. A
+/// connector that fails stalls no other.
+actor Bridge {
+    /// Asks for a reload. The request is nil for a signal.
+    private struct Reload { var request: ConnectorRequest? }
+
+    private static let pollInterval = Duration.seconds(1)
+
+    private let path: String
+    private let mesh: MeshSession
+    private let instance = UUID().uuidString
+    private let monitors = MonitorList()
+    private let reloads = AsyncStream.makeStream(
+        of: Reload.self, bufferingPolicy: .bufferingNewest(16))
+    private var settings: BridgeSettings
+    private var tasks: [String: Task<Void, any Error>] = [:]
+    private var lastRequest: ConnectorRequest?
+    private var lastAnswer: ConnectorRequest.Answer?
+    private var needsRetiring = false
+
+    init(_ settings: BridgeSettings, path: String, mesh: MeshSession) {
+        self.settings = settings
+        self.path = path
+        self.mesh = mesh
+    }
+
+    func requestReload() { reloads.continuation.yield(Reload()) }
 
     func run() async throws {
-        let sinks = settings.sinks.map { ($0, monitor($0.name, direction: .sink, type: $0.type)) }
-        let sources = settings.sources.map {
-            ($0, monitor($0.name, direction: .source, type: $0.type))
-        }
-        let monitors = sinks.map(\.1) + sources.map(\.1)
-        try await withThrowingTaskGroup { group in
+        startConnectors()
+        try await withThrowingTaskGroup(of: Void.self) { group in
             if let (host, port) = settings.metrics {
-                group.addTask { try await MetricsPage(monitors: monitors).serve(host, port: port) }
+                let page = MetricsPage(monitors: monitors)
+                group.addTask { try await page.serve(host, port: port) }
             }
-            for monitor in monitors {
-                group.addTask { await StatusReporter(monitor: monitor, mesh: mesh).run() }
-            }
-            for (sink, monitor) in sinks {
-                group.addTask { try await run(sink, monitor: monitor) }
-            }
-            for (source, monitor) in sources {
-                group.addTask { try await run(source, monitor: monitor) }
-            }
+            group.addTask { await self.poll() }
+            group.addTask { await self.serveReloads() }
             try await group.next()
             group.cancelAll()
         }
     }
 
-    private func monitor(_ name: String, direction: ConnectorStatus.Direction, type: String)
-        -> Monitor
-    {
-        Monitor(
-            ConnectorStatus(
-                bridge: settings.name, connector: name, direction: direction, type: type),
-            mesh: mesh)
+    private func serveReloads() async {
+        for await next in reloads.stream {
+            var failure: String?
+            do {
+                try await reload()
+                Log.info(settings.name, "reloaded \(path)")
+            } catch {
+                if Task.isCancelled { break }
+                failure = describe(error)
+                Log.warning(settings.name, "the old settings remain in use: \(describe(error))")
+            }
+            if let request = next.request {
+                lastAnswer = ConnectorRequest.Answer(id: request.id, refusal: failure)
+            }
+            let answers = lastAnswer.map { [$0] }
+            for monitor in monitors.all {
+                monitor.update {
+                    ($0.reported.reloadError, $0.reported.answers) = (failure, answers)
+                }
+            }
+        }
+        await stopConnectors(except: [])
     }
 
-    private func run(_ sink: SinkSettings, monitor: Monitor) async throws {
-        let identity = try await monitor.retrying { try await mesh.identify() }
-        try await SinkRunner(
-            makeSink(sink, identity: identity), filter: sink.filter,
-            skippedOrigins: Set(settings.sourcesEchoed(by: sink).map(identity.origin)), mesh: mesh,
-            monitor: monitor
-        ).run()
+    private func reload() async throws {
+        let new = try BridgeSettings(path: path)
+        let plan = try ReloadPlan(from: settings, to: new)
+        let session = try MeshSession(new)
+        if plan.changesServers || !session.hasToken(of: mesh) {
+            _ = try await session.identify()
+            try await session.require([])
+        }
+        await stopConnectors(except: plan.unchanged)
+        if plan.changesServers || !session.hasToken(of: mesh) { mesh.adopt(session) }
+        (settings, needsRetiring) = (new, true)
+        for monitor in monitors.all { monitor.endPause() }
+        startConnectors()
     }
 
-    private func run(_ source: SourceSettings, monitor: Monitor) async throws {
-        let identity = try await monitor.retrying { try await mesh.identify() }
-        try await SourceRunner(
-            makeSource(source, identity: identity), settings: source, identity: identity,
-            mesh: mesh, monitor: monitor
-        ).run()
+    private func startConnectors() {
+        let info = ProcessInfo.processInfo
+        let process = "\(info.hostName), process \(info.processIdentifier)"
+        var all = monitors.all.filter { tasks[$0.name] != nil }
+        for connector in ConnectorTask.all(of: settings, mesh: mesh) {
+            let monitor = connector.monitor
+            guard tasks[monitor.name] == nil else { continue }
+            monitor.update { ($0.reported.instance, $0.reported.process) = (instance, process) }
+            tasks[monitor.name] = Task { try await connector.run() }
+            all.append(monitor)
+        }
+        monitors.all = all
+    }
+
+    private func stopConnectors(except kept: Set<String>) async {
+        let ending = tasks.filter { !kept.contains($0.key) }
+        for task in ending.values { task.cancel() }
+        for (name, task) in ending {
+            _ = await task.result
+            tasks[name] = nil
+        }
+    }
+
+    private func poll() async {
+        var failure: String?
+        repeat {
+            do {
+                try await fetchRequest()
+                if needsRetiring { try await retireStatuses() }
+                failure = nil
+            } catch {
+                if !Task.isCancelled, failure != describe(error) {
+                    Log.warning(settings.name, "cannot serve reloads: \(describe(error))")
+                }
+                failure = describe(error)
+            }
+        } while (try? await Task.sleep(for: Self.pollInterval)) != nil
+    }
+
+    /// A new process repeats the last request, which may be more recent than its settings.
+    private func fetchRequest() async throws {
+        guard let value = try await mesh.value(ConnectorKeys.reload(bridge: settings.name)) else {
+            return
+        }
+        let request = try MeshJSON.decode(ConnectorRequest.self, from: Data(value.body))
+        if request != lastRequest { reloads.continuation.yield(Reload(request: request)) }
+        lastRequest = request
+    }
+
+    private func retireStatuses() async throws {
+        let definitions = settings.definitions
+        for status in try await mesh.statuses(under: ConnectorKeys.statusPrefix)
+        where settings.retires(status, instance: instance, nowMs: WallClock.milliseconds) {
+            let keys = status.keys
+            let retired =
+                status.secondary == true
+                ? [keys.secondaryStatus] : [keys.control(.pause), keys.control(.skip), keys.status]
+            try await mesh.write(retired.map(BatchWrite.delete))
+            Log.info(status.connector, "retired")
+        }
+        needsRetiring = settings.definitions != definitions
     }
 }

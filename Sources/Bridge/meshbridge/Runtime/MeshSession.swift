@@ -12,17 +12,30 @@ final class MeshSession: Sendable {
     /// Keeps a batch of full-sized records within the server's limit.
     private static let batchRecordsMax = 8
 
-    let site: SiteClient
     let namespace: String
     private let bridge: String
+    private let access: Mutex<(site: SiteClient, token: String?)>
     private let mergeKinds = Mutex<[String: String]>([:])
 
     init(_ settings: BridgeSettings) throws {
-        site = try SiteClient(
-            settings.mesh.urls, token: try settings.mesh.tokenFile.map(TextFile.secret),
-            authority: settings.mesh.caFile)
+        let token = try settings.mesh.tokenFile.map(TextFile.secret)
+        let site = try SiteClient(settings.mesh.urls, token: token, authority: settings.mesh.caFile)
+        access = Mutex((site, token))
         namespace = settings.mesh.namespace
         bridge = settings.name
+    }
+
+    /// A reload can replace the client, so callers must not keep it across attempts.
+    var site: SiteClient { access.withLock { $0.site } }
+
+    func hasToken(of other: MeshSession) -> Bool {
+        access.withLock { $0.token } == other.access.withLock { $0.token }
+    }
+
+    /// Uses the servers and the token of `other` for all later requests.
+    func adopt(_ other: MeshSession) {
+        let new = other.access.withLock { $0 }
+        access.withLock { $0 = new }
     }
 
     func identify() async throws -> BridgeIdentity {

@@ -5,12 +5,23 @@ import MeshClient
 import MeshHTTPServer
 import NIOCore
 import NIOHTTP1
+import Synchronization
+
+/// The monitors of the current connectors, which a reload changes.
+final class MonitorList: Sendable {
+    private let monitors = Mutex<[Monitor]>([])
+
+    var all: [Monitor] {
+        get { monitors.withLock { $0 } }
+        set { monitors.withLock { $0 = newValue } }
+    }
+}
 
 /// Serves `/metrics` in the Prometheus text format.
 struct MetricsPage: RequestHandler {
     private static let connectionsMax = 64
 
-    let monitors: [Monitor]
+    let monitors: MonitorList
 
     func serve(_ host: String, port: Int) async throws {
         let connections = Connections(
@@ -40,7 +51,7 @@ struct MetricsPage: RequestHandler {
     func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline) {}
 
     private var text: String {
-        let readings = monitors.map(\.reading)
+        let readings = monitors.all.map(\.reading)
         func family(
             _ name: String, help: String, samples: (Monitor.Reading) -> [(String, String)]
         ) -> String {
@@ -73,6 +84,19 @@ struct MetricsPage: RequestHandler {
             family("dead_letters", help: "Dead letters stored.") {
                 [("", "\($0.status.deadLetters)")]
             },
+            family("problem", help: "1 if it needs attention.", samples: Self.problems),
+            family("retained_bytes", help: "WAL that the replication slot retains.") { reading in
+                reading.status.retainedBytes.map { [("", "\($0)")] } ?? []
+            },
         ].joined()
+    }
+
+    private static func problems(_ reading: Monitor.Reading) -> [(String, String)] {
+        let kinds = reading.status.problems(among: reading.site, nowMs: WallClock.milliseconds)
+            .map(\.kind)
+        // A process that serves its metrics is neither stopped nor stale.
+        return ConnectorProblem.Kind.allCases.filter { $0 != .stopped && $0 != .stale }.map {
+            (#",kind="\#($0.rawValue)""#, kinds.contains($0) ? "1" : "0")
+        }
     }
 }

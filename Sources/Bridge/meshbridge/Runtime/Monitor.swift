@@ -13,7 +13,6 @@ final class Monitor: Sendable {
         var condition: ConnectorCondition
         var events: UInt64 = 0
         var failures: UInt64 = 0
-        var isLagKnown = false
         /// The statuses of the site's connectors. Only a standby reads them all.
         var site: [ConnectorStatus] = []
         /// Why the feed lacks some sites.
@@ -58,7 +57,12 @@ final class Monitor: Sendable {
     func takeSkip() -> Bool { update { $0.takeSkip() } }
 
     /// Records that `open` has succeeded, so this process is not a standby.
-    func markConnected() { update { $0.role = .active } }
+    func markConnected() {
+        update { condition in
+            condition.role = .active
+            if condition.reported.state == .standby { condition.reported.state = .running }
+        }
+    }
 
     func markRunning(events: Int = 0) {
         state.withLock { $0.events += UInt64(events) }
@@ -69,6 +73,12 @@ final class Monitor: Sendable {
     /// Reports back-pressure, or a retry on an open connection.
     func markWaiting(_ reason: String) { enter(.retrying, as: .active, error: reason.abridged) }
 
+    /// Counts a failed attempt that the runner repeats on its open connection.
+    func markFailed(_ error: any Error) {
+        state.withLock { $0.failures += 1 }
+        markWaiting(describe(error))
+    }
+
     /// A sink that delivers only some partitions' events counts as retrying.
     func setMissing(_ ranges: [MissingRange]) {
         state.withLock { $0.missing = ranges.first?.message }
@@ -77,7 +87,7 @@ final class Monitor: Sendable {
     func setLag(events: UInt64, age: Duration?) {
         state.withLock {
             $0.condition.reported.lagEvents = events
-            ($0.oldest, $0.isLagKnown) = (age.map { .now - $0 }, true)
+            $0.oldest = age.map { .now - $0 }
         }
     }
 

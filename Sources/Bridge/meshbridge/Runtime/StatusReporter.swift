@@ -1,31 +1,45 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
+import MeshBridgeCore
 import MeshClient
 
-/// Writes a connector's status record on every change, and at least every 15 seconds.
-struct StatusReporter {
-    private static let interval = Duration.seconds(15)
+/// Passes operators' requests to a connector's monitor, and writes its status record.
+actor StatusReporter {
     /// Also limits how often a flapping connector writes.
-    private static let pollInterval = Duration.milliseconds(500)
+    private static let tick = Duration.milliseconds(500)
+    private static let readInterval = Duration.seconds(1)
 
-    let monitor: Monitor
-    let mesh: MeshSession
+    private let monitor: Monitor
+    private let mesh: MeshSession
+    private let started = ContinuousClock.now
+    private var nextRead = ContinuousClock.now
+    private var claim: StatusClaim
+
+    init(monitor: Monitor, mesh: MeshSession) {
+        self.monitor = monitor
+        self.mesh = mesh
+        claim = StatusClaim(instance: monitor.reading.status.instance)
+    }
+
+    /// Restores what outlasts a process. It must succeed before the connector starts.
+    func load() async throws {
+        try await mesh.require([])
+        guard let old = try await read() else { return }
+        inherit(old)
+        // A sink cannot measure its lag while the target that holds its progress is down. The last
+        // reported lag is a lower bound.
+        if old.lagEvents > 0, (0...1e9).contains(old.lagSeconds) {
+            monitor.setLag(events: old.lagEvents, age: .seconds(old.lagSeconds))
+        }
+    }
 
     func run() async {
-        var last: (status: ConnectorStatus, at: ContinuousClock.Instant)?
         var failure: String?
-        while (try? await Task.sleep(for: Self.pollInterval)) != nil {
-            let reading = monitor.reading
-            let isDue = last.map {
-                $0.status.differs(from: reading.status) || .now > $0.at + Self.interval
-            }
-            guard reading.hasStarted, isDue != false else { continue }
+        while (try? await Task.sleep(for: Self.tick)) != nil {
             do {
-                if !reading.isLagKnown, last == nil { try await inheritLag() }
-                let status = monitor.reading.status
-                try await write(status)
-                (last, failure) = ((status, .now), nil)
+                try await exchange()
+                failure = nil
             } catch {
                 if !Task.isCancelled, failure != describe(error) {
                     Log.warning(monitor.name, "cannot store the status: \(describe(error))")
@@ -34,38 +48,65 @@ struct StatusReporter {
                 try? await Task.sleep(for: .seconds(2))
             }
         }
-        var status = monitor.reading.status
-        (status.state, status.error) = (.stopped, nil)
-        do { try await write(status) } catch {
-            Log.warning(monitor.name, "cannot store the last status: \(describe(error))")
-        }
+        do {
+            if let status = claim.lastReport(monitor.reading.status) {
+                try await write(.put(monitor.keys.status, json: status))
+            } else if claim.place == .secondary {
+                try await write(.delete(monitor.keys.secondaryStatus))
+            }
+        } catch { Log.warning(monitor.name, "cannot store the last status: \(describe(error))") }
     }
 
-    /// A sink cannot measure its lag while the target that holds its progress is down. The last
-    /// reported lag is a lower bound.
-    private func inheritLag() async throws {
-        guard let value = try await mesh.value(monitor.keys.status),
-            let old = try? MeshJSON.decode(ConnectorStatus.self, from: Data(value.body)),
-            old.lagEvents > 0, (0...1e9).contains(old.lagSeconds), !monitor.reading.isLagKnown
-        else { return }
-        monitor.setLag(events: old.lagEvents, age: .seconds(old.lagSeconds))
+    private func exchange() async throws {
+        guard .now >= nextRead || claim.report(monitor.reading.status) != nil else { return }
+        let role = monitor.reading.condition.role
+        let primary = try await read()
+        let reading = monitor.reading
+        // The place was chosen for the earlier role.
+        guard reading.hasStarted, reading.condition.role == role else { return }
+        if role == .standby, let primary { inherit(primary) }
+        let keys = monitor.keys
+        if claim.shouldDeleteSecondary { try await write(.delete(keys.secondaryStatus)) }
+        guard let status = claim.report(reading.status) else { return }
+        try await write(
+            .put(claim.place == .primary ? keys.status : keys.secondaryStatus, json: status))
+        claim.didWrite(status)
+    }
+
+    /// Reads the requests and the status records, and returns the primary one.
+    private func read() async throws -> ConnectorStatus? {
+        let (keys, before) = (monitor.keys, monitor.reading.condition)
+        let controls = try await mesh.controls(keys)
+        let site = try await mesh.statuses(
+            under: before.role == .standby ? ConnectorKeys.statusPrefix : keys.status)
+        let own = site.filter { $0.name == before.reported.name }
+        let primary = own.first { $0.secondary != true }
+        claim.observe(own, as: before.role, now: .now - started)
+        let duplicate = claim.duplicate
+        if let duplicate, before.reported.duplicate == nil {
+            Log.warning(monitor.name, "a second bridge of this name is running: \(duplicate)")
+        }
+        monitor.setSite(site)
+        monitor.setWarning("requests", controls.unreadable.map { "cannot read the record \($0)" })
+        monitor.update { condition in
+            condition.reported.duplicate = duplicate
+            // The runner may have stored a newer gap during the read.
+            if condition.storedGap == before.storedGap { condition.storedGap = controls.gap }
+            if condition.role != .active { condition.inherit(primary?.answers ?? []) }
+            condition.receive(controls.requests)
+        }
+        nextRead = .now + Self.readInterval
+        return primary
+    }
+
+    /// Only a connected runner measures these itself.
+    private func inherit(_ old: ConnectorStatus) {
+        monitor.setDeadLetters(old.deadLetters)
+        if let erasures = old.erasures { monitor.setErasures(erasures) }
     }
 
     /// Ignores cancellation. An abandoned request could still overwrite the last status.
-    private func write(_ status: ConnectorStatus) async throws {
-        var status = status
-        status.updatedMs = WallClock.milliseconds
-        try await Task { [status] in
-            _ = try await mesh.write([.put(monitor.keys.status, json: status)])
-        }.value
-    }
-}
-
-extension ConnectorStatus {
-    /// Whether `later` has news that should not wait for the next periodic report.
-    fileprivate func differs(from later: ConnectorStatus) -> Bool {
-        state != later.state || error != later.error || deadLetters != later.deadLetters
-            || (lagEvents > 0 && later.lagEvents == 0)
-            || (lagEvents == 0 && later.lagEvents > 0 && later.state == .retrying)
+    private func write(_ write: BatchWrite) async throws {
+        try await Task { [mesh] in _ = try await mesh.write([write]) }.value
     }
 }

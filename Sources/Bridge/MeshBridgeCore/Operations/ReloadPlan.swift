@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+
+/// What a running bridge must do to adopt new settings.
+package struct ReloadPlan: Sendable {
+    /// The connectors that keep running. All others are stopped or started.
+    package let unchanged: Set<String>
+    package let changesServers: Bool
+
+    package init(from old: BridgeSettings, to new: BridgeSettings) throws(BridgeError) {
+        let fixed: KeyValuePairs = [
+            "name": old.name == new.name,
+            "mesh.namespace": old.mesh.namespace == new.mesh.namespace,
+            "metrics": old.metrics?.host == new.metrics?.host
+                && old.metrics?.port == new.metrics?.port,
+        ]
+        if let changed = fixed.first(where: { !$0.value }) {
+            throw BridgeError("a change of '\(changed.key)' needs a restart")
+        }
+        changesServers = old.mesh.urls != new.mesh.urls || old.mesh.caFile != new.mesh.caFile
+        let same = new.definitions.keys.filter {
+            old.definitions[$0] == new.definitions[$0] && old.echoed(by: $0) == new.echoed(by: $0)
+        }
+        unchanged = changesServers ? [] : Set(same)
+    }
+}
+
+extension BridgeSettings {
+    /// Whether a status is that of a removed connector, and shows nothing that still needs an
+    /// operator. Another process of the same name may still be running the connector.
+    package func retires(_ status: ConnectorStatus, instance: String, nowMs: UInt64) -> Bool {
+        let hasEnded =
+            status.instance == instance || status.state == .stopped || status.isStale(nowMs: nowMs)
+        return status.bridge == name && definitions[status.connector] == nil && hasEnded
+            && status.deadLetters == 0 && status.gap == nil
+    }
+
+    fileprivate func echoed(by connector: String) -> Set<String> {
+        Set(sinks.filter { $0.name == connector }.flatMap(sourcesEchoed))
+    }
+}

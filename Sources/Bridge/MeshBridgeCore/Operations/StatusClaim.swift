@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+
+/// Decides which record a process reports in, when several have the same bridge name.
+///
+/// Another process counts as alive only once it is seen to write. A record that a killed process
+/// left behind therefore proves nothing, and no two clocks are compared.
+package struct StatusClaim: Sendable {
+    package enum Place: Sendable { case primary, secondary }
+
+    package static let reportInterval = Duration.seconds(15)
+    private static let silenceMax = reportInterval * 3
+    /// One overwrite can be a predecessor's late write, or a newcomer's first report.
+    private static let overwritesOfDuplicate = 2
+
+    private struct Sighting {
+        let status: ConnectorStatus
+        let at: Duration
+    }
+
+    private let instance: String?
+    private var role = ConnectorCondition.Role.disconnected
+    private var now = Duration.zero
+    private var hasObserved = false
+    private var ownsPrimary = false
+    /// The latest primary record of another process, until that process stops or falls silent.
+    private var rival: Sighting?
+    private var lastForeign: ConnectorStatus?
+    private var isRivalAlive = false
+    private var overwrites = 0
+    private var secondary: Sighting?
+    private var written: Sighting?
+
+    package init(instance: String?) { self.instance = instance }
+
+    /// Takes the stored records. `now` is monotonic.
+    package mutating func observe(
+        _ records: [ConnectorStatus], as role: ConnectorCondition.Role, now: Duration
+    ) {
+        (self.role, self.now) = (role, now)
+        let primary = records.first { $0.secondary != true }
+        let second = records.first { $0.secondary == true }
+        if second != secondary?.status { secondary = second.map { Sighting(status: $0, at: now) } }
+        ownsPrimary = primary?.instance == instance
+        if let primary, !ownsPrimary, primary != lastForeign {
+            if primary.instance != rival?.status.instance { overwrites = 0 }
+            if role == .active, primary.state != .standby, written != nil { overwrites += 1 }
+            (rival, lastForeign) = (Sighting(status: primary, at: now), primary)
+            isRivalAlive = hasObserved
+        }
+        if let last = rival, primary == nil || last.status.state == .stopped || isSilent(last) {
+            rival = nil
+        }
+        let isRivalFenced = second?.state == .standby && second?.instance == rival?.status.instance
+        if role == .standby || isRivalFenced { overwrites = 0 }
+        hasObserved = true
+    }
+
+    package var place: Place {
+        guard role != .active, !ownsPrimary, let rival else { return .primary }
+        let outranksUs = role == .standby && rival.status.state != .standby
+        return isRivalAlive || outranksUs ? .secondary : .primary
+    }
+
+    /// The other process that is active as well.
+    package var duplicate: String? {
+        guard let rival, overwrites >= Self.overwritesOfDuplicate else { return nil }
+        return rival.status.process ?? "an older release"
+    }
+
+    /// True if the secondary record is this process's former one, or its writer has gone.
+    package var shouldDeleteSecondary: Bool {
+        guard place == .primary, let secondary else { return false }
+        return secondary.status.instance == instance || isSilent(secondary)
+    }
+
+    /// The record to write now, if any.
+    package func report(_ status: ConnectorStatus) -> ConnectorStatus? {
+        var status = status
+        status.secondary = place == .secondary ? true : nil
+        guard let written else { return status }
+        // Known duplicates would otherwise overwrite each other without a break.
+        let isDisplaced = place == .primary && !ownsPrimary && duplicate == nil
+        let isDue = now - written.at >= Self.reportInterval
+        return isDisplaced || isDue || status.hasNews(since: written.status) ? status : nil
+    }
+
+    package mutating func didWrite(_ status: ConnectorStatus) {
+        written = Sighting(status: status, at: now)
+    }
+
+    /// What a process writes as it stops. Nil leaves the primary record to its owner.
+    package func lastReport(_ status: ConnectorStatus) -> ConnectorStatus? {
+        guard place == .primary, written != nil || rival == nil else { return nil }
+        var status = status
+        (status.state, status.error, status.duplicate) = (.stopped, nil, nil)
+        return status
+    }
+
+    private func isSilent(_ sighting: Sighting) -> Bool { now - sighting.at > Self.silenceMax }
+}
+
+extension ConnectorStatus {
+    /// Whether anything has changed that should not wait for the next periodic report.
+    fileprivate func hasNews(since earlier: ConnectorStatus) -> Bool {
+        withoutGauges != earlier.withoutGauges || (earlier.lagEvents > 0 && lagEvents == 0)
+            || (earlier.lagEvents == 0 && lagEvents > 0 && state == .retrying)
+    }
+
+    private var withoutGauges: ConnectorStatus {
+        var status = self
+        (status.lagEvents, status.lagSeconds, status.updatedMs) = (0, 0, 0)
+        status.retainedBytes = retainedBytes.map { _ in 0 }
+        status.warnings = warnings?.mapValues { _ in "" }
+        return status
+    }
+}

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import MeshClient
+
+/// One configured connector, with its runner and its status reporter.
+struct ConnectorTask: Sendable {
+    let monitor: Monitor
+    let settings: BridgeSettings
+    let mesh: MeshSession
+
+    static func all(of settings: BridgeSettings, mesh: MeshSession) -> [ConnectorTask] {
+        func task(_ name: String, direction: ConnectorStatus.Direction, type: String) -> Self {
+            let status = ConnectorStatus(
+                bridge: settings.name, connector: name, direction: direction, type: type)
+            return Self(monitor: Monitor(status, mesh: mesh), settings: settings, mesh: mesh)
+        }
+        return settings.sinks.map { task($0.name, direction: .sink, type: $0.type) }
+            + settings.sources.map { task($0.name, direction: .source, type: $0.type) }
+    }
+
+    /// Throws only on cancellation.
+    func run() async throws {
+        let reporter = StatusReporter(monitor: monitor, mesh: mesh)
+        try await monitor.retrying { try await reporter.load() }
+        // A wait for the mesh says nothing about the target, and must not be the first report.
+        monitor.update { ($0.reported.state, $0.reported.error) = (.stopped, nil) }
+        try await withThrowingTaskGroup { group in
+            group.addTask { await reporter.run() }
+            for sink in settings.sinks where sink.name == monitor.name {
+                try await run(sink)
+            }
+            for source in settings.sources where source.name == monitor.name {
+                try await run(source)
+            }
+        }
+    }
+
+    private func run(_ sink: SinkSettings) async throws {
+        let identity = try await monitor.retrying { try await mesh.identify() }
+        try await SinkRunner(
+            makeSink(sink, identity: identity), filter: sink.filter,
+            skippedOrigins: Set(settings.sourcesEchoed(by: sink).map(identity.origin)), mesh: mesh,
+            monitor: monitor
+        ).run()
+    }
+
+    private func run(_ source: SourceSettings) async throws {
+        let identity = try await monitor.retrying { try await mesh.identify() }
+        try await SourceRunner(
+            makeSource(source, identity: identity, mesh: mesh, monitor: monitor), settings: source,
+            identity: identity, mesh: mesh, monitor: monitor
+        ).run()
+    }
+}

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import MeshClient
+
+/// The records under `ConnectorKeys.controls`.
+struct ControlRecords {
+    var requests: [ConnectorRequest] = []
+    var gap: ConnectorGap?
+    /// The key of a record that is neither.
+    var unreadable: String?
+}
+
+extension MeshSession {
+    func controls(_ keys: ConnectorKeys) async throws -> ControlRecords {
+        let page = try await site.ask { [namespace] in
+            try await $0.list(namespace, prefix: keys.controls, limit: 100)
+        }
+        var controls = ControlRecords()
+        for record in page.records {
+            if record.key == keys.gap,
+                let gap = try? MeshJSON.decode(ConnectorGap.self, from: record.body)
+            {
+                controls.gap = gap
+            } else if let request = try? MeshJSON.decode(ConnectorRequest.self, from: record.body),
+                record.key == keys.control(request.action)
+            {
+                controls.requests.append(request)
+            } else {
+                controls.unreadable = record.key
+            }
+        }
+        return controls
+    }
+
+    /// Leaves out other records, which `meshctl bridge status` reports.
+    func statuses(under prefix: String) async throws -> [ConnectorStatus] {
+        try await site.ask { [namespace] client in
+            var all: [ConnectorStatus] = []
+            try await client.forEachPage(of: namespace, prefix: prefix) { page in
+                all += page.compactMap { try? MeshJSON.decode(ConnectorStatus.self, from: $0.body) }
+            }
+            return all
+        }
+    }
+}

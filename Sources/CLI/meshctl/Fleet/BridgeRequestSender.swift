@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import FoundationEssentials
+import MeshClient
+
+extension BridgeCommand {
+    /// Stores a request, and waits for the answer in the bridge's status.
+    struct RequestSender: ParsableArguments {
+        @OptionGroup var location: Location
+        @Option(
+            help: ArgumentHelp(
+                "Wait up to this long for the bridge to confirm, or exit with 2.",
+                valueName: "seconds"))
+        var wait: UInt32 = 15
+
+        func send(
+            _ action: ConnectorRequest.Action, to status: ConnectorStatus, target: String? = nil,
+            done: String
+        ) async throws {
+            try status.requireRequests()
+            let request = ConnectorRequest(id: UUID().uuidString, action: action, target: target)
+            let write = BatchWrite(
+                op: "put", key: status.keys.control(action), contentType: "application/json",
+                base64: try MeshJSON.encode(request).base64EncodedString())
+            _ = try await location.connection.client().batch(
+                BatchRequest(namespace: location.namespace, site: location.site, writes: [write]))
+            let name = action == .reload ? status.bridge : status.name
+            let deadline = ContinuousClock.now + .seconds(wait)
+            while .now < deadline {
+                try await Task.sleep(for: .milliseconds(250))
+                let reports = try await location.statuses().filter { $0.bridge == status.bridge }
+                guard let answer = request.outcome(in: reports, nowMs: BridgeCommand.nowMs) else {
+                    continue
+                }
+                if let refusal = answer.refusal {
+                    throw Failure("\(name) did not \(action): \(refusal)")
+                }
+                return Console.line("\(name) \(done)")
+            }
+            throw Failure(
+                """
+                \(name) has not confirmed the request to \(action). The request is stored, and \
+                takes effect once the bridge is running and its site has received it; see \
+                'meshctl bridge status'
+                """, code: 2)
+        }
+    }
+}
+
+extension ConnectorStatus {
+    /// A request that an old bridge ignores would take effect at its upgrade, so none is stored.
+    func requireRequests() throws {
+        guard instance == nil else { return }
+        throw Failure(
+            "\(bridge) runs meshbridge 0.2.0, which ignores this request; upgrade it first", code: 3
+        )
+    }
+}
+
+extension ConnectorStatus.Blocking {
+    var label: String { subject.map { "\($0) (\(id))" } ?? id }
+}

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import FoundationEssentials
+import MeshClient
+
+extension BridgeCommand {
+    struct Status: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show the state, lag and problems of each connector.",
+            discussion: """
+                A connector is stale if it has not reported for a minute. Exits with 2 if one is \
+                stale, stopped, paused or retrying, has dead letters, a gap or a warning, runs \
+                twice, failed to reload, or is a standby without an active bridge.
+                """)
+
+        @OptionGroup var location: Location
+        @OptionGroup var output: Output
+
+        func run() async throws {
+            try await output.show {
+                let (site, requests) = (try await location.statuses(), try await storedRequests())
+                let all = site.map { ConnectorRow($0, among: site, requests: requests) }
+                switch output.output {
+                case .json: try Console.json(["connectors": all])
+                case .ndjson: for row in all { try Console.json(row) }
+                case .name:
+                    for status in site where status.secondary != true { Console.line(status.name) }
+                case .table, .wide:
+                    Console.table(
+                        ConnectorRow.header, all.map(\.cells), noHeaders: output.noHeaders)
+                    for note in all.flatMap(\.notes) { Console.complain(note) }
+                }
+                return all.allSatisfy(\.problems.isEmpty) ? .success : ExitCode(2)
+            }
+        }
+
+        /// The requests by key. Nil if the token may read only the statuses.
+        private func storedRequests() async throws -> [String: ConnectorRequest]? {
+            var requests: [String: ConnectorRequest] = [:]
+            do {
+                try await location.connection.client().forEachPage(
+                    of: location.namespace, prefix: ConnectorKeys.controlPrefix, site: location.site
+                ) { page in
+                    for record in page {
+                        requests[record.key] = try? MeshJSON.decode(
+                            ConnectorRequest.self, from: record.body)
+                    }
+                }
+            } catch let problem as Problem where problem.status == 403 { return nil }
+            return requests
+        }
+    }
+}
+
+/// A status, with what only its reader can conclude.
+private struct ConnectorRow: Encodable {
+    private enum CodingKeys: CodingKey { case problems, pending }
+
+    static let header = [
+        "CONNECTOR", "DIRECTION", "TYPE", "STATE", "LAG", "LAG-TIME", "DEAD-LETTERS", "UPDATED",
+        "ERROR",
+    ]
+
+    let problems: [ConnectorProblem]
+    private let status: ConnectorStatus
+    private let pending: [ConnectorRequest.Action]?
+    private let nowMs = BridgeCommand.nowMs
+
+    init(
+        _ status: ConnectorStatus, among site: [ConnectorStatus],
+        requests: [String: ConnectorRequest]?
+    ) {
+        self.status = status
+        problems = status.problems(among: site, nowMs: nowMs)
+        pending = requests.map { requests in
+            ConnectorRequest.Action.allCases.filter { action in
+                guard let request = requests[status.keys.control(action)] else { return false }
+                return request.action == action && status.answer(to: request) == nil
+            }
+        }
+    }
+
+    func encode(to encoder: any Encoder) throws {
+        try status.encode(to: encoder)
+        var members = encoder.container(keyedBy: CodingKeys.self)
+        try members.encode(problems, forKey: .problems)
+        try members.encodeIfPresent(pending, forKey: .pending)
+    }
+
+    var cells: [String] {
+        let state = problems.contains { $0.kind == .paused } ? "paused" : status.state.rawValue
+        return [
+            status.name, status.direction.rawValue, status.type,
+            status.isStale(nowMs: nowMs) ? "stale" : state, "\(status.lagEvents)",
+            Console.age(status.lagSeconds), "\(status.deadLetters)",
+            Console.age((Double(nowMs) - Double(status.updatedMs)) / 1000), status.error ?? "-",
+        ]
+    }
+
+    /// Says what the columns do not show.
+    var notes: [String] {
+        var notes: [String] = problems.compactMap {
+            switch $0.kind {
+            case .stopped, .stale, .paused, .retrying, .deadLetters: nil
+            case .gap: "gap: \($0.message); see 'meshctl bridge acknowledge'"
+            case .noActive, .duplicate, .reloadFailed, .warning: $0.message
+            }
+        }
+        if let blocking = status.blocking, status.state == .retrying {
+            notes.append("blocked by \(blocking.label); see 'meshctl bridge skip'")
+        }
+        if status.state == .standby, status.pausedBy != nil {
+            notes.append("it will be paused when it takes over")
+        }
+        notes += (pending ?? []).map { "the request to \($0) is not confirmed yet" }
+        let process = status.secondary == true ? " (\(status.process ?? "secondary"))" : ""
+        return notes.map { "! \(status.name)\(process): \($0)" }
+    }
+}

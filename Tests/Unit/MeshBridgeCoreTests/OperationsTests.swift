@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshAPI
+import MeshBridgeCore
+import Testing
+
+private func status(of instance: String) -> ConnectorStatus {
+    var status = ConnectorStatus(bridge: "shop", connector: "out", direction: .sink, type: "mqtt")
+    (status.instance, status.process, status.state) = (instance, instance, .running)
+    return status
+}
+
+@Suite struct StatusClaimTests {
+    /// Processes that take turns at one pair of records, once a second.
+    private struct Site {
+        var primary: ConnectorStatus?
+        var secondary: ConnectorStatus?
+        var claims: [String: StatusClaim] = [:]
+        var alarmed: Set<String> = []
+        var primaryWriters: [String] = []
+        var second: UInt64 = 0
+
+        mutating func run(_ roles: KeyValuePairs<String, ConnectorCondition.Role>, seconds: Int) {
+            (alarmed, primaryWriters) = ([], [])
+            for _ in 0..<seconds {
+                second += 1
+                for (name, role) in roles { step(name, as: role) }
+            }
+        }
+
+        private mutating func step(_ name: String, as role: ConnectorCondition.Role) {
+            var claim = claims[name] ?? StatusClaim(instance: name)
+            defer { claims[name] = claim }
+            claim.observe([primary, secondary].compactMap { $0 }, as: role, now: .seconds(second))
+            if claim.duplicate != nil { alarmed.insert(name) }
+            if claim.shouldDeleteSecondary { secondary = nil }
+            var own = status(of: name)
+            (own.updatedMs, own.duplicate) = (second * 1000, claim.duplicate)
+            if role != .active { own.state = role == .standby ? .standby : .retrying }
+            guard let report = claim.report(own) else { return }
+            claim.didWrite(report)
+            if claim.place == .primary {
+                primary = report
+                primaryWriters.append(name)
+            } else {
+                secondary = report
+            }
+        }
+    }
+
+    @Test(arguments: 1...16) func `a standby yields, then takes over without an alarm`(phase: Int) {
+        var site = Site()
+        site.run(["a": .active], seconds: phase)
+        site.run(["b": .standby, "a": .active], seconds: 100)
+        #expect(!site.primaryWriters.contains("b") && site.secondary?.instance == "b")
+        site.run(["b": .active], seconds: 100)
+        #expect(site.primary?.instance == "b" && site.secondary == nil && site.alarmed.isEmpty)
+    }
+
+    @Test(arguments: 1...16) func `duplicates are reported until one is killed`(phase: Int) {
+        var site = Site()
+        site.run(["a": .active], seconds: phase)
+        site.run(["a": .active, "b": .active], seconds: 5)
+        #expect(site.alarmed == ["a", "b"])
+        site.run(["a": .active, "b": .active], seconds: 150)
+        #expect(site.primary?.duplicate != nil && site.primaryWriters.count <= 20)
+        site.run(["a": .active], seconds: 47)
+        #expect(site.primary?.instance == "a" && site.primary?.duplicate == nil)
+    }
+
+    @Test func `a crash loop raises no alarm`() {
+        var site = Site()
+        for life in 0..<10 {
+            site.run(["\(life)": life % 3 == 0 ? .disconnected : .active], seconds: 2)
+            #expect(site.alarmed.isEmpty && site.primary?.instance == "\(life)")
+        }
+    }
+
+    @Test func `a second process that cannot connect yields, and its record ends with it`() {
+        var site = Site()
+        site.run(["a": .active, "b": .disconnected], seconds: 100)
+        #expect(site.primaryWriters.filter { $0 == "b" } == ["b"])
+        #expect(site.alarmed.isEmpty && site.secondary?.state == .retrying)
+        site.run(["a": .active], seconds: 47)
+        #expect(site.secondary == nil)
+    }
+}
+
+@Suite struct ConnectorConditionTests {
+    @Test func `a pause is confirmed only once the runner has noticed it`() {
+        var condition = ConnectorCondition(status(of: "a"))
+        condition.role = .active
+        let pause = ConnectorRequest(id: "1", action: .pause)
+        condition.receive([pause])
+        #expect(condition.status.answer(to: pause) == nil && condition.status.pausedBy == nil)
+        let isPaused = condition.noticeOperatorPause()
+        #expect(isPaused && condition.status.answer(to: pause) != nil)
+    }
+
+    @Test func `a stored resume does not end a later pause`() {
+        var condition = ConnectorCondition(status(of: "a"))
+        for expected in [nil, "refusals"] {
+            condition.ownPause = "refusals"
+            condition.receive([ConnectorRequest(id: "1", action: .resume)])
+            #expect(condition.ownPause == expected)
+        }
+    }
+
+    @Test(arguments: ["seen", "later"])
+    func `a skip applies once, and only to the event that the operator saw`(blocking: String) {
+        var condition = ConnectorCondition(status(of: "a"))
+        let skip = ConnectorRequest(id: "1", action: .skip, target: "seen")
+        var taken: [Bool] = []
+        for id in [blocking, "seen"] {
+            condition.reported.blocking = ConnectorStatus.Blocking(id: id, subject: nil)
+            condition.receive([skip])
+            taken.append(condition.takeSkip())
+        }
+        #expect(taken == [blocking == "seen", false])
+    }
+
+    @Test func `an acknowledgement does not cover a later gap`() {
+        var condition = ConnectorCondition(status(of: "a"))
+        condition.storedGap = ConnectorGap(id: "later", message: "lost", nowMs: 0, after: nil)
+        let request = ConnectorRequest(id: "1", action: .acknowledge, target: "seen")
+        condition.receive([request])
+        #expect(condition.status.gap != nil)
+        #expect(condition.status.answer(to: request)?.refusal != nil)
+    }
+}
