@@ -13,7 +13,8 @@
 // Swift cannot call variadic functions.
 static inline amqp_rpc_reply_t amqp_login_plain(
     amqp_connection_state_t state, const char *vhost, int heartbeat, const char *user,
-    const char *password) {
-    return amqp_login(
-        state, vhost, 0, AMQP_DEFAULT_FRAME_SIZE, heartbeat, AMQP_SASL_METHOD_PLAIN, user, password);
+    const char *password, amqp_table_t properties) {
+    return amqp_login_with_properties(
+        state, vhost, 0, AMQP_DEFAULT_FRAME_SIZE, heartbeat, &properties, AMQP_SASL_METHOD_PLAIN,
+        user, password);
 }

@@ -9,9 +9,20 @@ package struct KafkaSettings: Sendable {
 
     package let broker: Broker
     /// Further librdkafka properties.
-    package let options: [(name: String, value: String)]
+    package private(set) var options: [(name: String, value: String)]
+    /// Whether a sink follows each deletion and erasure with a record that has no value.
+    package let sendsTombstones: Bool
 
-    init(_ section: inout Section) throws {
+    package func option(_ name: String) -> String? { options.last { $0.name == name }?.value }
+
+    package func removingOption(_ name: String) -> Self {
+        var copy = self
+        copy.options.removeAll { $0.name == name }
+        return copy
+    }
+
+    init(_ section: inout Section, isSink: Bool = false) throws {
+        sendsTombstones = try isSink && section.flag("tombstones")
         broker = try Broker(&section, schemes: .kafka)
         let options = try section.section("options") { options in
             try options.names.map { name in

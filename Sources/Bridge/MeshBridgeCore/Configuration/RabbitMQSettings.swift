@@ -10,8 +10,11 @@ package struct RabbitMQSettings: Sendable {
     package let queue: String?
     /// Patterns that bind the queue to the exchange.
     package let bindings: [String]
+    /// Whether a sink publishes an event before the previous one of its scope is confirmed.
+    package let isPipelined: Bool
 
-    init(_ section: inout Section) throws {
+    init(_ section: inout Section, isSink: Bool = false) throws {
+        isPipelined = try isSink && section.flag("pipeline")
         broker = try Broker(&section, schemes: .amqp)
         exchange = try section.text("exchange") ?? "amq.topic"
         queue = try section.text("queue")

@@ -5,14 +5,34 @@ import MeshBridgeCore
 
 /// A librdkafka producer or consumer that has reached its cluster.
 final class KafkaClient {
+    /// Syslog's level for warnings, at which the library reports an offset reset.
+    private static let warningLevel = 4
+
+    static let library: KafkaLibrary = {
+        let config = rd_kafka_conf_new()
+        defer { rd_kafka_conf_destroy(config) }
+        var text = [CChar](repeating: 0, count: 512)
+        var size = text.count
+        rd_kafka_conf_get(config, "builtin.features", &text, &size)
+        return KafkaLibrary(version: rd_kafka_version(), features: String(nullable: text) ?? "")
+    }()
+
     let handle: OpaquePointer
     private let events: OpaquePointer?
     /// The cause that the library reported before it gave up on all brokers.
     private var lastError: String?
+    /// The library's log lines up to this level go to the bridge's log.
+    private let logLevel: Int
+    /// The latest notice that a consumer's offset was out of range. The library only logs this.
+    var offsetReset: String?
 
     /// - Parameter defaults: properties that the configuration's `options` can override.
     init(_ kind: rd_kafka_type_t, settings: KafkaSettings, defaults: [(String, String)]) throws {
-        let properties = try Self.properties(of: settings) + defaults + settings.options
+        try Self.library.requireSupport(for: settings)
+        let level = settings.option("log_level").flatMap { Int($0) } ?? 0
+        logLevel = settings.option("debug") == nil ? level : 7
+        var properties = try Self.properties(of: settings) + defaults + settings.options
+        properties += [("log.queue", "true"), ("log_level", "\(max(logLevel, Self.warningLevel))")]
         let config = rd_kafka_conf_new()
         var text = [CChar](repeating: 0, count: 512)
         let isValid = properties.allSatisfy {
@@ -25,13 +45,15 @@ final class KafkaClient {
         }
         self.handle = handle
         events = rd_kafka_queue_get_main(handle)
+        rd_kafka_set_log_queue(handle, events)
         var metadata: UnsafePointer<rd_kafka_metadata>?
         let status = rd_kafka_metadata(handle, 0, nil, &metadata, 5000)
         if let metadata { rd_kafka_metadata_destroy(metadata) }
         // Errors of the attempts before a successful one no longer matter.
         try? poll(milliseconds: 0)
         guard status == RD_KAFKA_RESP_ERR_NO_ERROR else {
-            throw BridgeError("Kafka: \(lastError ?? Self.text(of: status))")
+            let warning = Self.library.loginWarning(for: settings).map { " (\($0))" } ?? ""
+            throw BridgeError("Kafka: \(lastError ?? Self.text(of: status))\(warning)")
         }
     }
 
@@ -45,7 +67,7 @@ final class KafkaClient {
         let transport = broker.usesTLS ? "ssl" : "plaintext"
         let all: KeyValuePairs<String, String?> = [
             "bootstrap.servers": broker.addresses.map(\.authority).joined(separator: ","),
-            "client.id": "meshbridge", "log_level": "0", "socket.keepalive.enable": "true",
+            "client.id": "meshbridge", "socket.keepalive.enable": "true",
             "socket.nagle.disable": "true",
             "security.protocol": credentials.username == nil ? transport : "sasl_" + transport,
             "sasl.mechanism": credentials.username.map { _ in "PLAIN" },
@@ -77,6 +99,8 @@ final class KafkaClient {
                 while let message = rd_kafka_event_message_next(event)?.pointee {
                     report(Int(bitPattern: message._private), message.err)
                 }
+            } else if rd_kafka_event_type(event) == RD_KAFKA_EVENT_LOG {
+                readLog(event)
             } else if rd_kafka_event_error(event) == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN {
                 hasFailed = true
             } else if rd_kafka_event_type(event) == RD_KAFKA_EVENT_ERROR {
@@ -87,5 +111,16 @@ final class KafkaClient {
             }
         }
         if hasFailed { throw BridgeError("Kafka: \(lastError ?? "all brokers are down")") }
+    }
+
+    private func readLog(_ event: OpaquePointer) {
+        var (facility, line) = (UnsafePointer<CChar>?.none, UnsafePointer<CChar>?.none)
+        var level: Int32 = 0
+        rd_kafka_event_log(event, &facility, &line, &level)
+        guard let text = String(nullable: line) else { return }
+        if level <= logLevel { Log.info("librdkafka", text) }
+        if level == Self.warningLevel, text.contains("offset reset") {
+            offsetReset = String(text.trimmingPrefix("[thrd:main]: "))
+        }
     }
 }

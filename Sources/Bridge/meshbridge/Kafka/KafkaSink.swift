@@ -6,9 +6,15 @@ import MeshClient
 
 /// Produces with an idempotent producer, which waits for all in-sync replicas.
 actor KafkaSink: Sink {
+    /// Marks a sink's tombstone. The value is the id of the event that caused it.
+    static let tombstoneHeader = "holdfast-tombstone"
+
+    private static let partitionByKey: Int32 = -1
     private static let defaults = [
         ("enable.idempotence", "true"), ("acks", "all"), ("linger.ms", "2"),
         ("message.timeout.ms", "30000"), ("partitioner", "murmur2_random"),
+        // Otherwise the producer goes on after a failed record batch, and later records overtake it.
+        ("enable.gapless.guarantee", "true"),
     ]
     private static let refusals = [
         RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE, RD_KAFKA_RESP_ERR_RECORD_LIST_TOO_LARGE,
@@ -20,18 +26,29 @@ actor KafkaSink: Sink {
 
     private let settings: KafkaSettings
     private let topic: Route
+    private let namespaces: [String]
     private let encoder: CloudEventEncoder
     private var client: KafkaClient?
+    /// The ids of the deliveries in a refused record batch, which are each sent alone.
+    private var suspects: Set<String> = []
 
-    init(_ settings: KafkaSettings, topic: Route, encoder: CloudEventEncoder) {
+    init(_ settings: KafkaSettings, topic: Route, namespaces: [String], encoder: CloudEventEncoder)
+    {
         self.settings = settings
         self.topic = topic
+        self.namespaces = namespaces
         self.encoder = encoder
     }
+
+    var window: SendWindow { .batch }
 
     func check() throws {
         try open()
         close()
+        let permissions = KafkaPermissions(settings)
+        guard topic.template.variables.allSatisfy({ $0 == .namespace }) else { return }
+        let topics = namespaces.map { namespace in topic.template.render { _ in namespace } }
+        for name in Set(topics).sorted() { try permissions.checkTopic(name) }
     }
 
     func open() throws {
@@ -41,44 +58,119 @@ actor KafkaSink: Sink {
     func keepAlive() throws { try client.orClosed().poll(milliseconds: 0) }
     func close() { client = nil }
 
-    func write(_ deliveries: [Delivery]) throws -> [Rejection] {
-        guard let first = try produce(deliveries).min(by: { $0.index < $1.index }) else {
-            return []
+    func send(_ deliveries: [Delivery], report: inout SendReport) throws {
+        var rest = deliveries[...]
+        while !rest.isEmpty {
+            // Consecutive erasures share one search, which must see all earlier records.
+            let erasures = rest.prefix(while: needsSearch)
+            try removeKeys(erasedBy: erasures.compactMap { PublishedErasure($0, encoder: encoder) })
+            let run = erasures.isEmpty ? rest.prefix { !needsSearch($0) } : erasures
+            let end = run.lastIndex { suspects.contains($0.id) }.map { $0 + 1 } ?? run.startIndex
+            for index in run.startIndex..<end { try produce(run[index...index], report: &report) }
+            try produce(run[end...], report: &report)
+            rest = rest[run.endIndex...]
         }
-        // A broker refuses a whole record batch for one record. Repeat the rest singly, which
-        // finds the culprits and ends with each key's latest state.
-        return try deliveries[first.index...].compactMap { delivery in
-            try produce([delivery]).first.map {
-                Rejection(delivery, reason: "Kafka: \(KafkaClient.text(of: $0.status))")
+    }
+
+    /// The mesh keeps only hashes of erased keys, so the keys have to come from the topic.
+    private func needsSearch(_ delivery: Delivery) -> Bool {
+        settings.sendsTombstones && delivery.event.type == .erasure && delivery.event.key == nil
+    }
+
+    private func removeKeys(erasedBy erasures: [PublishedErasure]) throws {
+        let byTopic = Dictionary(grouping: erasures) { topic.destination(of: $0.event) }
+        for (name, erasures) in byTopic {
+            let reader = try KafkaTopicReader(name, settings: settings)
+            for partition in 0..<(try reader.partitionCount()) {
+                while true {
+                    var keys = ErasedKeys(erasures)
+                    try reader.read(partition: partition) { keys.add(key: $0, value: $1) }
+                    try produceTombstones(for: keys, topic: name, partition: partition)
+                    if !keys.isPartial { break }
+                }
             }
         }
     }
 
-    /// Waits for all delivery reports, and returns the refusals.
-    private func produce(_ deliveries: [Delivery]) throws -> [(
-        index: Int, status: rd_kafka_resp_err_t
-    )] {
+    /// Names the partition, because a key maps to another one after partitions were added.
+    private func produceTombstones(for keys: ErasedKeys, topic: String, partition: Int32) throws {
         let client = try client.orClosed()
-        var failures: [(index: Int, status: rd_kafka_resp_err_t)] = []
-        var pending = deliveries.count
-        func report(_ index: Int, _ status: rd_kafka_resp_err_t) {
-            pending -= 1
-            if status != RD_KAFKA_RESP_ERR_NO_ERROR { failures.append((index, status)) }
-        }
-        for (index, delivery) in deliveries.enumerated() {
-            let (key, body) = (delivery.partitionKey, encoder.encode(delivery))
+        var round = ProduceRound()
+        for (bytes, id) in keys.found where round.firstFailure == nil {
+            let key = String(decoding: bytes, as: UTF8.self)
             let status = rd_kafka_produce_tagged(
-                client.handle, topic.destination(of: delivery.event), key, key.utf8.count, body,
-                body.count, CloudEventEncoder.contentType, index)
-            if status != RD_KAFKA_RESP_ERR_NO_ERROR { report(index, status) }
+                client.handle, topic, partition, key, key.utf8.count, nil, 0, Self.tombstoneHeader,
+                id, 0)
+            round.recordProduce(of: 0, key: key)
+            if let failure = Self.failure(status) { round.recordReport(of: 0, failure: failure) }
         }
-        while pending > 0 {
+        try awaitReports(of: &round, on: client)
+    }
+
+    /// Throws after any failure at the broker, because a gapless producer cannot go on then.
+    private func produce(_ deliveries: ArraySlice<Delivery>, report: inout SendReport) throws {
+        let client = try client.orClosed()
+        var round = ProduceRound()
+        defer {
+            round.writeOutcomes(to: &report)
+            if !round.suspects.isEmpty { suspects = Set(round.suspects.map { deliveries[$0].id }) }
+        }
+        for (index, delivery) in zip(deliveries.indices, deliveries) where round.firstFailure == nil
+        {
+            for value in values(of: delivery) {
+                let failure = enqueue(value, for: delivery, tag: index, on: client)
+                if case .invalid(let reason) = failure {
+                    report.outcomes[index] = .refused(reason)
+                    break
+                }
+                round.recordProduce(of: index, key: delivery.partitionKey)
+                guard let failure else { continue }
+                round.recordReport(of: index, failure: failure)
+                break
+            }
+        }
+        try awaitReports(of: &round, on: client)
+    }
+
+    /// The values of a delivery's records. Nil is a tombstone.
+    private func values(of delivery: Delivery) -> [[UInt8]?] {
+        let (event, body) = (delivery.event, encoder.encode(delivery))
+        let removesKey = event.key != nil && (event.type == .erasure || event.deleted == true)
+        return settings.sendsTombstones && removesKey ? [body, nil] : [body]
+    }
+
+    private func enqueue(
+        _ value: [UInt8]?, for delivery: Delivery, tag: Int, on client: KafkaClient
+    ) -> ProduceRound.Failure? {
+        let key = delivery.partitionKey
+        let (header, text) =
+            value == nil
+            ? (Self.tombstoneHeader, delivery.id) : ("content-type", CloudEventEncoder.contentType)
+        return Self.failure(
+            rd_kafka_produce_tagged(
+                client.handle, topic.destination(of: delivery.event), Self.partitionByKey, key,
+                key.utf8.count, value,
+                value?.count ?? 0, header, text, tag))
+    }
+
+    private func awaitReports(of round: inout ProduceRound, on client: KafkaClient) throws {
+        // Reports still arrive after the client has failed, and each confirmation saves a duplicate.
+        var failed: (error: any Error, deadline: ContinuousClock.Instant)?
+        while round.pending > 0, failed.map({ .now < $0.deadline }) != false {
             try Task.checkCancellation()
-            try client.poll(milliseconds: 500, report: report)
+            do {
+                try client.poll(milliseconds: 500) {
+                    round.recordReport(of: $0, failure: Self.failure($1))
+                }
+            } catch { failed = failed ?? (error, .now + .seconds(1)) }
         }
-        for (_, status) in failures where !Self.refusals.contains(status) {
-            try KafkaClient.check(status)
-        }
-        return failures
+        if let failure = round.firstFailure { throw BridgeError(failure.reason) }
+        if let failed { throw failed.error }
+    }
+
+    private static func failure(_ status: rd_kafka_resp_err_t) -> ProduceRound.Failure? {
+        guard status != RD_KAFKA_RESP_ERR_NO_ERROR else { return nil }
+        let reason = "Kafka: \(KafkaClient.text(of: status))"
+        return refusals.contains(status) ? .invalid(reason) : .unavailable(reason)
     }
 }

@@ -26,16 +26,19 @@ actor KafkaSource: Source {
         self.group = group
     }
 
-    private func connect() throws -> KafkaClient {
-        try KafkaClient(
-            RD_KAFKA_CONSUMER, settings: settings, defaults: Self.defaults + [("group.id", group)])
+    func check() throws {
+        let permissions = KafkaPermissions(settings)
+        // A name that starts with ^ is a regular expression.
+        let names = topics.filter { !$0.hasPrefix("^") }
+        for name in names { try permissions.checkTopic(name) }
+        try permissions.checkGroup(group, reading: names.first)
     }
 
-    func check() throws { _ = try connect() }
     func close() { (client, waiting) = (nil, [:]) }
 
     func open() throws {
-        let client = try connect()
+        let client = try KafkaClient(
+            RD_KAFKA_CONSUMER, settings: settings, defaults: Self.defaults + [("group.id", group)])
         let list = rd_kafka_topic_partition_list_new(Int32(topics.count))
         defer { rd_kafka_topic_partition_list_destroy(list) }
         for topic in topics { rd_kafka_topic_partition_list_add(list, topic, -1) }
@@ -43,25 +46,43 @@ actor KafkaSource: Source {
         self.client = client
     }
 
-    func receive() throws -> Received {
+    /// Asks for no records, which counts as a poll for `max.poll.interval.ms`.
+    func keepAlive() throws {
         let client = try client.orClosed()
         try client.poll(milliseconds: 0)
-        var received = Received()
-        while !received.isFull,
-            let record = rd_kafka_consumer_poll(client.handle, received.messages.isEmpty ? 1000 : 0)
+        let queue = rd_kafka_queue_get_consumer(client.handle)
+        defer { rd_kafka_queue_destroy(queue) }
+        var unused: UnsafeMutablePointer<rd_kafka_message_t>?
+        rd_kafka_consume_batch_queue(queue, 0, &unused, 0)
+    }
+
+    func receive() throws -> Received {
+        let client = try client.orClosed()
+        var (received, count) = (Received(), 0)
+        while !received.isFull, count < Received.countMax,
+            let record = rd_kafka_consumer_poll(client.handle, count == 0 ? 1000 : 0)
         {
             defer { rd_kafka_message_destroy(record) }
             guard record.pointee.err == RD_KAFKA_RESP_ERR_NO_ERROR else {
                 throw BridgeError("Kafka: \(String(cString: rd_kafka_message_errstr(record)))")
             }
             let message = Message(kafka: record)
-            received.messages.append(message)
+            count += 1
+            // A sink's tombstone only serves compaction. Its event is a record of its own.
+            if message.body != nil || message.headers[KafkaSink.tombstoneHeader] == nil {
+                received.messages.append(message)
+            }
             let (partition, offset) = (record.pointee.partition, record.pointee.offset)
             var (low, high): (Int64, Int64) = (0, 0)
             rd_kafka_get_watermark_offsets(client.handle, message.topic, partition, &low, &high)
             waiting["\(message.topic) \(partition)"] = UInt64(clamping: high &- offset &- 1)
         }
-        if received.messages.isEmpty { waiting = [:] }
+        try client.poll(milliseconds: 0)
+        received.gap = client.offsetReset.take().map {
+            "Kafka: the group's offset no longer exists, so messages may be lost: \($0)"
+        }
+        if count == 0 { waiting = [:] }
+        if count > 0, received.messages.isEmpty, received.gap == nil { try acknowledge() }
         received.waiting = waiting.values.reduce(0, &+)
         return received
     }

@@ -14,6 +14,12 @@ final class RabbitMQConnection {
         let text: String
 
         var description: String { "RabbitMQ: \(text)" }
+
+        /// The limit in "message size 9 is larger than [configured] max size 8".
+        var messageBytesMax: Int? {
+            guard code == AMQP_PRECONDITION_FAILED, text.contains("max size") else { return nil }
+            return text.split(separator: " ").last.flatMap { Int($0) }
+        }
     }
 
     private static let heartbeatSeconds: Int32 = 30
@@ -21,7 +27,10 @@ final class RabbitMQConnection {
 
     let handle: amqp_connection_state_t?
     private(set) var channel: amqp_channel_t = 0
+    /// Why the broker has stopped reading from this connection. It serves no request meanwhile.
+    private(set) var alarm: String?
     private var isLoggedIn = false
+    private var isChannelClosing = false
 
     init(_ broker: Broker, attempt: Int) throws {
         handle = amqp_new_connection()
@@ -35,9 +44,16 @@ final class RabbitMQConnection {
         let path = address.path.dropFirst()
         let host = path.isEmpty ? "/" : path.percentDecoded ?? String(path)
         let (user, password) = (credentials.username ?? "guest", try credentials.password())
-        try check(
-            amqp_login_plain(handle, host, Self.heartbeatSeconds, user, password ?? "guest"),
-            "cannot log in as \(user): ")
+        let reply = Arena.with { arena in
+            // The broker sends these notifications only to a client that asks for them.
+            let capabilities = arena.table([
+                "consumer_cancel_notify": .flag(true), "connection.blocked": .flag(true),
+            ])
+            return amqp_login_plain(
+                handle, host, Self.heartbeatSeconds, user, password ?? "guest",
+                arena.table(["capabilities": .table(capabilities)]))
+        }
+        try check(reply, "cannot log in as \(user): ")
         isLoggedIn = true
         try openChannel()
     }
@@ -67,7 +83,7 @@ final class RabbitMQConnection {
     }
 
     private func openChannel() throws {
-        channel += 1
+        channel = channel % 2 + 1
         try call { _ in amqp_channel_open(handle, channel) }
     }
 
@@ -85,7 +101,7 @@ final class RabbitMQConnection {
 
     /// Runs one of the library's synchronous methods.
     @discardableResult
-    private func call<Reply>(_ method: (Arena) -> Reply) throws -> Reply {
+    func call<Reply>(_ method: (Arena) -> Reply) throws -> Reply {
         let reply = Arena.with(method)
         try check(amqp_get_rpc_reply(handle))
         return reply
@@ -94,6 +110,7 @@ final class RabbitMQConnection {
     private func throwIfClosed(_ method: amqp_method_t) throws {
         if method.id == AMQP_CHANNEL_CLOSE_METHOD {
             let close = method.decoded.load(as: amqp_channel_close_t.self)
+            isChannelClosing = true
             throw Closed(code: close.reply_code, text: close.reply_text.text)
         } else if method.id == AMQP_CONNECTION_CLOSE_METHOD {
             let close = method.decoded.load(as: amqp_connection_close_t.self)
@@ -110,18 +127,47 @@ final class RabbitMQConnection {
             if status == AMQP_STATUS_TIMEOUT.rawValue { return nil }
             try Self.check(status)
             guard frame.frame_type == AMQP_FRAME_METHOD else { continue }
-            try throwIfClosed(frame.payload.method)
-            return frame.payload.method
+            let method = frame.payload.method
+            try throwIfClosed(method)
+            if method.id == AMQP_CONNECTION_BLOCKED_METHOD {
+                let reason = method.decoded.load(as: amqp_connection_blocked_t.self).reason.text
+                alarm = "RabbitMQ: the broker blocks publishers: \(reason)"
+            } else if method.id == AMQP_CONNECTION_UNBLOCKED_METHOD {
+                alarm = nil
+            }
+            return method
         }
     }
 
+    /// Runs requests that the broker may refuse by closing the channel, and then opens another.
+    func refusal(of requests: () throws -> Void) throws -> Closed? {
+        do { try requests() } catch let closed as Closed where isChannelClosing {
+            var confirmation = amqp_channel_close_ok_t()
+            try Self.check(
+                amqp_send_method(handle, channel, AMQP_CHANNEL_CLOSE_OK_METHOD, &confirmation))
+            isChannelClosing = false
+            try openChannel()
+            return closed
+        }
+        return nil
+    }
+
+    var brokerMajorVersion: Int? {
+        let version = amqp_get_server_properties(handle).pointee.fields.first {
+            $0.key.text == "version"
+        }
+        return version?.value.text.flatMap { Int($0.prefix { $0 != "." }) }
+    }
+}
+
+extension RabbitMQConnection {
     func enableConfirms() throws { try call { _ in amqp_confirm_select(handle, channel) } }
 
-    func consume(_ queue: String, prefetch: UInt16) throws {
+    func consume(_ queue: String, prefetch: UInt16, arguments: AMQPFields = [:]) throws {
         try call { _ in amqp_basic_qos(handle, channel, 0, prefetch, 0) }
         try call {
             amqp_basic_consume(
-                handle, channel, $0.amqp(queue), amqp_empty_bytes, 0, 0, 0, amqp_empty_table)
+                handle, channel, $0.amqp(queue), amqp_empty_bytes, 0, 0, 0, $0.table(arguments))
         }
     }
 
@@ -133,61 +179,52 @@ final class RabbitMQConnection {
         return reply?.pointee.message_count ?? 0
     }
 
-    /// Creates the exchange and the queue if they are missing, and binds them.
-    func declare(_ settings: RabbitMQSettings) throws {
-        func declareExchange(passive: amqp_boolean_t) throws {
-            try call {
-                amqp_exchange_declare(
-                    handle, channel, $0.amqp(settings.exchange), $0.amqp("topic"), passive, 1, 0, 0,
-                    amqp_empty_table)
-            }
-        }
-        if try isMissing({ try declareExchange(passive: 1) }) { try declareExchange(passive: 0) }
-        guard let queue = settings.queue else { return }
-        if try isMissing({ _ = try depth(of: queue) }) { try createQuorumQueue(queue) }
-        for pattern in settings.bindings {
-            try call {
-                amqp_queue_bind(
-                    handle, channel, $0.amqp(queue), $0.amqp(settings.exchange), $0.amqp(pattern),
-                    amqp_empty_table)
-            }
-        }
+    func hasQueue(_ name: String) throws -> Bool { try isFound { _ = try depth(of: name) } }
+
+    func hasExchange(_ name: String) throws -> Bool {
+        try isFound { try declareExchange(name, isPassive: true) }
     }
 
-    /// A passive declaration of something missing closes the channel.
-    private func isMissing(_ probe: () throws -> Void) throws -> Bool {
-        do { try probe() } catch let closed as Closed where closed.code == AMQP_NOT_FOUND {
-            var confirmation = amqp_channel_close_ok_t()
-            try Self.check(
-                amqp_send_method(handle, channel, AMQP_CHANNEL_CLOSE_OK_METHOD, &confirmation))
-            try openChannel()
-            return true
-        }
+    private func isFound(_ probe: () throws -> Void) throws -> Bool {
+        guard let closed = try refusal(of: probe) else { return true }
+        guard closed.code == AMQP_NOT_FOUND else { throw closed }
         return false
     }
 
-    private func createQuorumQueue(_ name: String) throws {
-        try call { arena in
-            var entry = amqp_table_entry_t()
-            entry.key = arena.amqp("x-queue-type")
-            entry.value.kind = UInt8(AMQP_FIELD_KIND_UTF8.rawValue)
-            entry.value.value.bytes = arena.amqp("quorum")
-            return withUnsafeMutablePointer(to: &entry) {
-                let arguments = amqp_table_t(num_entries: 1, entries: $0)
-                return amqp_queue_declare(handle, channel, arena.amqp(name), 0, 1, 0, 0, arguments)
-            }
+    func declareExchange(_ name: String, isPassive: Bool = false, arguments: AMQPFields = [:])
+        throws
+    {
+        try call {
+            amqp_exchange_declare(
+                handle, channel, $0.amqp(name), $0.amqp("topic"), isPassive ? 1 : 0, 1, 0, 0,
+                $0.table(arguments))
         }
     }
-}
 
-extension Arena {
-    func amqp(_ text: String) -> amqp_bytes_t { amqp(Array(text.utf8)) }
-    func amqp(_ bytes: [UInt8]) -> amqp_bytes_t {
-        amqp_bytes_t(len: bytes.count, bytes: copy(bytes))
+    /// An exclusive queue ends with this connection. Any other is durable.
+    func declareQueue(_ name: String, isExclusive: Bool = false, arguments: AMQPFields) throws {
+        let exclusive: amqp_boolean_t = isExclusive ? 1 : 0
+        try call {
+            amqp_queue_declare(
+                handle, channel, $0.amqp(name), 0, 1 - exclusive, exclusive, 0, $0.table(arguments))
+        }
     }
-}
 
-extension amqp_bytes_t {
-    var buffer: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: bytes, count: len) }
-    var text: String { String(decoding: buffer, as: UTF8.self) }
+    func publish(_ body: [UInt8], id: String, exchange: String, key: String) throws {
+        try Arena.with { arena in
+            var properties = amqp_basic_properties_t()
+            properties._flags = amqp_flags_t(
+                AMQP_BASIC_CONTENT_TYPE_FLAG | AMQP_BASIC_DELIVERY_MODE_FLAG
+                    | AMQP_BASIC_MESSAGE_ID_FLAG)
+            properties.content_type = arena.amqp(CloudEventEncoder.contentType)
+            properties.delivery_mode = UInt8(AMQP_DELIVERY_PERSISTENT.rawValue)
+            properties.message_id = arena.amqp(id)
+            // Without `mandatory`, the broker confirms a message that no queue has received.
+            let mandatory: amqp_boolean_t = 1
+            try Self.check(
+                amqp_basic_publish(
+                    handle, channel, arena.amqp(exchange), arena.amqp(key), mandatory, 0,
+                    &properties, arena.amqp(body)))
+        }
+    }
 }

@@ -12,114 +12,127 @@ actor RabbitMQSink: Sink {
     private let settings: RabbitMQSettings
     private let routingKey: Route
     private let encoder: CloudEventEncoder
+    private var topology: RabbitMQTopology
     private var connection: RabbitMQConnection?
-    private var attempts = 0
-    /// Confirms count the messages of a channel.
-    private var lastTag: UInt64 = 0
+    /// This outlives a call of `send` during an alarm, when messages wait unread in the socket.
+    private var confirms = PublisherConfirms()
+    /// The messages that came back once, after which the bindings were restored.
+    private var returnedOnce: Set<String> = []
     /// The broker's size limit, and when it revealed it by closing the channel.
     private var sizeLimit: (bytes: Int, learned: ContinuousClock.Instant)?
 
-    init(_ settings: RabbitMQSettings, routingKey: Route, encoder: CloudEventEncoder) {
+    init(
+        _ settings: RabbitMQSettings, routingKey: Route, client: String, encoder: CloudEventEncoder
+    ) {
         self.settings = settings
         self.routingKey = routingKey
         self.encoder = encoder
+        topology = RabbitMQTopology(settings, role: .publisher, client: client)
     }
 
-    func check() throws { _ = try RabbitMQConnection(settings.broker, attempt: 0) }
-    func keepAlive() throws { _ = try connection.orClosed().nextMethod(seconds: 0) }
-    func close() { connection = nil }
+    var window: SendWindow { settings.isPipelined ? .batch : .onePerScope }
+
+    func check() throws { try RabbitMQPermissions(settings).checkPublisher() }
+    func close() { (connection, confirms, returnedOnce) = (nil, PublisherConfirms(), []) }
 
     func open() throws {
-        defer { attempts += 1 }
-        let connection = try RabbitMQConnection(settings.broker, attempt: attempts)
-        try connection.declare(settings)
+        let connection = try topology.connect()
+        if let gap = topology.gap.take() { throw DataGap(gap) }
         try connection.enableConfirms()
-        (self.connection, lastTag) = (connection, 0)
+        self.connection = connection
     }
 
-    func write(_ deliveries: [Delivery]) throws -> [Rejection] {
+    func keepAlive() throws {
         let connection = try connection.orClosed()
-        // An operator may have raised the limit since.
-        let bytesMax = sizeLimit.flatMap { .now < $0.learned + .seconds(60) ? $0.bytes : nil }
-        var rejections: [Rejection] = []
-        var unconfirmed = Set<UInt64>()
-        for delivery in deliveries {
-            let (key, body) = (routingKey.destination(of: delivery.event), encoder.encode(delivery))
-            if key.utf8.count > RabbitMQSettings.nameBytesMax {
-                rejections.append(
-                    Rejection(delivery, reason: "RabbitMQ: the routing key is too long"))
-            } else if body.count > bytesMax ?? .max {
-                let reason = "RabbitMQ: \(body.count) bytes exceed the broker's max_message_size"
-                rejections.append(Rejection(delivery, reason: reason))
-            } else {
-                try publish(body, id: delivery.id, key: key, on: connection)
-                lastTag += 1
-                unconfirmed.insert(lastTag)
+        while try readResponse(on: connection, seconds: 0) {}
+        try topology.bindIfDue(on: connection)
+    }
+
+    func send(_ deliveries: [Delivery], report: inout SendReport) throws {
+        let connection = try connection.orClosed()
+        let returnedBefore = returnedOnce
+        let closed = try connection.refusal {
+            defer { collectOutcomes(of: deliveries, into: &report) }
+            try keepAlive()
+            for (index, delivery) in deliveries.enumerated() where connection.alarm == nil {
+                report.outcomes[index] = try publish(delivery, on: connection)
+                while try readResponse(on: connection, seconds: 0) {}
             }
-        }
-        do {
-            let returned = try awaitConfirms(unconfirmed, on: connection)
-            return rejections
-                + deliveries.compactMap { delivery in
-                    returned[delivery.id].map { Rejection(delivery, reason: "RabbitMQ: \($0)") }
+            while !confirms.isSettled, connection.alarm == nil {
+                guard try readResponse(on: connection, seconds: 30) else {
+                    throw BridgeError("RabbitMQ: timed out waiting for confirms")
                 }
-        } catch let closed as RabbitMQConnection.Closed where closed.text.contains("max size") {
-            sizeLimit = closed.text.split(separator: " ").last.flatMap { Int($0) }.map {
-                ($0, .now)
             }
-            throw closed
+        }
+        if let closed {
+            guard let bytes = closed.messageBytesMax else { throw closed }
+            (sizeLimit, confirms) = ((bytes, .now), PublisherConfirms())
+            try connection.enableConfirms()
+        }
+        if let reason = connection.alarm ?? closed?.description {
+            report.outcomes = report.outcomes.map { $0 ?? .deferred(reason) }
+            returnedOnce = []
+        } else if !returnedOnce.isSubset(of: returnedBefore) {
+            try topology.bind(on: connection)
         }
     }
 
-    private func publish(
-        _ body: [UInt8], id: String, key: String, on connection: RabbitMQConnection
-    )
-        throws
+    /// Returns an outcome only for a delivery that cannot be published.
+    private func publish(_ delivery: Delivery, on connection: RabbitMQConnection) throws
+        -> DeliveryOutcome?
     {
-        try Arena.with { arena in
-            var properties = amqp_basic_properties_t()
-            properties._flags = amqp_flags_t(
-                AMQP_BASIC_CONTENT_TYPE_FLAG | AMQP_BASIC_DELIVERY_MODE_FLAG
-                    | AMQP_BASIC_MESSAGE_ID_FLAG)
-            properties.content_type = arena.amqp(CloudEventEncoder.contentType)
-            properties.delivery_mode = UInt8(AMQP_DELIVERY_PERSISTENT.rawValue)
-            properties.message_id = arena.amqp(id)
-            // Without `mandatory`, the broker confirms a message that no queue has received.
-            let mandatory: amqp_boolean_t = 1
-            try RabbitMQConnection.check(
-                amqp_basic_publish(
-                    connection.handle, connection.channel, arena.amqp(settings.exchange),
-                    arena.amqp(key), mandatory, 0, &properties, arena.amqp(body)))
+        guard !confirms.contains(delivery.id) else { return nil }
+        let (key, body) = (routingKey.destination(of: delivery.event), encoder.encode(delivery))
+        guard key.utf8.count <= RabbitMQSettings.nameBytesMax else {
+            return .refused("RabbitMQ: the routing key is too long")
+        }
+        // The limit expires, because an operator may raise it.
+        if let sizeLimit, body.count > sizeLimit.bytes, .now < sizeLimit.learned + .seconds(60) {
+            return .refused("RabbitMQ: \(body.count) bytes exceed the broker's max_message_size")
+        }
+        try connection.publish(body, id: delivery.id, exchange: settings.exchange, key: key)
+        confirms.recordPublish(delivery.id)
+        return nil
+    }
+
+    private func collectOutcomes(of deliveries: [Delivery], into report: inout SendReport) {
+        for (index, id) in deliveries.map(\.id).enumerated() {
+            guard let response = confirms.takeResponse(to: id) else { continue }
+            let isRepeat = returnedOnce.remove(id) != nil
+            switch response {
+            case .accepted: report.outcomes[index] = .confirmed
+            case .rejected:
+                report.outcomes[index] = .deferred("RabbitMQ: a queue is full or unavailable")
+            case .returned(let reason) where isRepeat || settings.queue == nil:
+                report.outcomes[index] = .refused("RabbitMQ: \(reason)")
+            case .returned(let reason):
+                returnedOnce.insert(id)
+                report.outcomes[index] = .deferred("RabbitMQ: \(reason)")
+            }
         }
     }
 
-    /// Returns the reasons for the messages that came back, by message id.
-    private func awaitConfirms(_ tags: Set<UInt64>, on connection: RabbitMQConnection) throws
-        -> [String: String]
-    {
-        var (unconfirmed, returned) = (tags, [String: String]())
-        while !unconfirmed.isEmpty {
-            guard let method = try connection.nextMethod(seconds: 30) else {
-                throw BridgeError("RabbitMQ: timed out waiting for confirms")
-            }
-            switch method.id {
-            case AMQP_BASIC_ACK_METHOD:
-                let ack = method.decoded.load(as: amqp_basic_ack_t.self)
-                unconfirmed.remove(ack.delivery_tag)
-                if ack.multiple != 0 { unconfirmed = unconfirmed.filter { $0 > ack.delivery_tag } }
-            case AMQP_BASIC_NACK_METHOD:
-                throw BridgeError(
-                    "RabbitMQ: the broker did not accept a message; a queue may be full")
-            case AMQP_BASIC_RETURN_METHOD:
-                let reason = method.decoded.load(as: amqp_basic_return_t.self).reply_text.text
-                var message = amqp_message_t()
-                try connection.check(
-                    amqp_read_message(connection.handle, connection.channel, &message, 0))
-                returned[message.properties.message_id.text] = reason
-                amqp_destroy_message(&message)
-            default: break
-            }
+    /// Returns false if nothing arrived in time.
+    private func readResponse(on connection: RabbitMQConnection, seconds: Int) throws -> Bool {
+        guard let method = try connection.nextMethod(seconds: seconds) else { return false }
+        switch method.id {
+        case AMQP_BASIC_ACK_METHOD:
+            let ack = method.decoded.load(as: amqp_basic_ack_t.self)
+            confirms.recordConfirm(
+                tag: ack.delivery_tag, isMultiple: ack.multiple != 0, isPositive: true)
+        case AMQP_BASIC_NACK_METHOD:
+            let nack = method.decoded.load(as: amqp_basic_nack_t.self)
+            confirms.recordConfirm(
+                tag: nack.delivery_tag, isMultiple: nack.multiple != 0, isPositive: false)
+        case AMQP_BASIC_RETURN_METHOD:
+            let reason = method.decoded.load(as: amqp_basic_return_t.self).reply_text.text
+            var message = amqp_message_t()
+            try connection.check(
+                amqp_read_message(connection.handle, connection.channel, &message, 0))
+            confirms.recordReturn(message.properties.message_id.text, reason: reason)
+            amqp_destroy_message(&message)
+        default: break
         }
-        return returned
+        return true
     }
 }

@@ -5,92 +5,95 @@ import MeshBridgeCore
 
 /// Consumes a queue with manual acknowledgements.
 actor RabbitMQSource: Source {
+    /// A quorum queue adds these, and they would make each redelivery another dead letter.
+    private static let redeliveryHeaders = ["x-delivery-count", "x-acquired-count"]
+
     private let executor = BlockingExecutor("rabbitmq-source")
     nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
     private let settings: RabbitMQSettings
     private let queue: String
+    private var topology: RabbitMQTopology
     private var connection: RabbitMQConnection?
-    private var attempts = 0
+    private var isConsuming = false
+    /// The messages that `keepAlive` had to read. The prefetch count limits them.
+    private var prefetched: [(message: Message, tag: UInt64)] = []
     private var lastTag: UInt64 = 0
     private var depth: (count: UInt64, measured: ContinuousClock.Instant)?
 
-    init(_ settings: RabbitMQSettings, queue: String) {
+    init(_ settings: RabbitMQSettings, queue: String, client: String) {
         self.settings = settings
         self.queue = queue
+        topology = RabbitMQTopology(settings, role: .consumer, client: client)
     }
 
-    func check() throws { _ = try RabbitMQConnection(settings.broker, attempt: 0) }
-    func close() { (connection, depth) = (nil, nil) }
+    func check() throws { try RabbitMQPermissions(settings).checkConsumer(of: queue) }
+    func open() throws { connection = try topology.connect() }
+    func close() { (connection, depth, isConsuming, prefetched) = (nil, nil, false, []) }
 
-    func open() throws {
-        defer { attempts += 1 }
-        let connection = try RabbitMQConnection(settings.broker, attempt: attempts)
-        try connection.declare(settings)
-        try connection.consume(queue, prefetch: UInt16(Received.countMax))
-        self.connection = connection
+    func keepAlive() throws {
+        let connection = try connection.orClosed()
+        while let delivery = try next(on: connection, seconds: 0) { prefetched.append(delivery) }
+        try topology.bindIfDue(on: connection)
     }
 
     func receive() throws -> Received {
         let connection = try connection.orClosed()
+        // If `open` did this, a paused source would use up the queue's delivery limit.
+        if !isConsuming { try connection.consume(queue, prefetch: UInt16(Received.countMax)) }
+        isConsuming = true
         var received = Received()
-        while !received.isFull,
-            let message = try next(on: connection, seconds: received.messages.isEmpty ? 1 : 0)
-        {
-            received.messages.append(message)
+        while !received.isFull {
+            let seconds = received.messages.isEmpty ? 1 : 0
+            let delivery =
+                try prefetched.isEmpty
+                ? next(on: connection, seconds: seconds) : prefetched.removeFirst()
+            guard let delivery else { break }
+            received.messages.append(delivery.message)
+            lastTag = delivery.tag
         }
-        // This also notices a queue that was deleted.
+        try topology.bindIfDue(on: connection)
         if depth.map({ .now > $0.measured + .seconds(2) }) != false {
             depth = (UInt64(try connection.depth(of: queue)), .now)
         }
         received.waiting = depth?.count ?? 0
+        received.gap = topology.gap.take()
         return received
     }
 
-    private func next(on connection: RabbitMQConnection, seconds: Int) throws -> Message? {
+    private func next(on connection: RabbitMQConnection, seconds: Int) throws -> (
+        message: Message, tag: UInt64
+    )? {
         amqp_maybe_release_buffers(connection.handle)
         var (envelope, timeout) = (amqp_envelope_t(), timeval(tv_sec: seconds, tv_usec: 0))
         let reply = amqp_consume_message(connection.handle, &envelope, &timeout, 0)
         if reply.reply_type == AMQP_RESPONSE_LIBRARY_EXCEPTION {
             if reply.library_error == AMQP_STATUS_TIMEOUT.rawValue { return nil }
             if reply.library_error == AMQP_STATUS_UNEXPECTED_STATE.rawValue {
-                _ = try connection.nextMethod(seconds: 0)
-                throw BridgeError("RabbitMQ: the broker cancelled the consumer")
+                let method = try connection.nextMethod(seconds: 0)
+                guard method?.id == AMQP_BASIC_CANCEL_METHOD else { return nil }
+                let cause = "RabbitMQ: the queue '\(queue)' was deleted or has failed"
+                topology.gap = "\(cause), so the messages that it held may be lost"
+                throw BridgeError(cause)
             }
         }
         try connection.check(reply)
         defer { amqp_destroy_envelope(&envelope) }
-        lastTag = envelope.delivery_tag
+        return (Self.message(in: envelope), envelope.delivery_tag)
+    }
+
+    private static func message(in envelope: amqp_envelope_t) -> Message {
         var message = Message(topic: envelope.routing_key.text, body: envelope.message.body.buffer)
         let properties = envelope.message.properties
         func has(_ flag: Int32) -> Bool { properties._flags & amqp_flags_t(flag) != 0 }
         if has(AMQP_BASIC_MESSAGE_ID_FLAG) { message.id = properties.message_id.text }
         if has(AMQP_BASIC_CONTENT_TYPE_FLAG) { message.contentType = properties.content_type.text }
         guard has(AMQP_BASIC_HEADERS_FLAG) else { return message }
-        let table = properties.headers
-        for entry in UnsafeBufferPointer(start: table.entries, count: Int(table.num_entries)) {
+        for entry in properties.headers.fields {
             let name = entry.key.text.lowercased()
-            // A quorum queue adds this, and it would make each redelivery another dead letter.
-            if name != "x-delivery-count" { message.headers[name] = Self.text(of: entry.value) }
+            if !redeliveryHeaders.contains(name) { message.headers[name] = entry.value.text }
         }
         return message
-    }
-
-    /// A string, integer or Boolean field.
-    private static func text(of field: amqp_field_value_t) -> String? {
-        switch Unicode.Scalar(field.kind) {
-        case "S", "x": field.value.bytes.text
-        case "t": field.value.boolean == 0 ? "false" : "true"
-        case "b": "\(field.value.i8)"
-        case "B": "\(field.value.u8)"
-        case "s": "\(field.value.i16)"
-        case "u": "\(field.value.u16)"
-        case "I": "\(field.value.i32)"
-        case "i": "\(field.value.u32)"
-        case "l": "\(field.value.i64)"
-        case "L", "T": "\(field.value.u64)"
-        default: nil
-        }
     }
 
     func acknowledge() throws {

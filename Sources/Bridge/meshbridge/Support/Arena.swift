@@ -22,6 +22,14 @@ final class Arena {
         return block.bindMemory(to: CChar.self).baseAddress
     }
 
+    /// The elements are never deinitialized, so they must be C structures.
+    func array<Element>(_ elements: [Element]) -> UnsafeMutablePointer<Element>? {
+        let block = UnsafeMutableBufferPointer<Element>.allocate(capacity: elements.count)
+        blocks.append(UnsafeMutableRawBufferPointer(block))
+        _ = block.initialize(fromContentsOf: elements)
+        return block.baseAddress
+    }
+
     func string(_ text: String?) -> UnsafePointer<CChar>? {
         text.flatMap { UnsafePointer(copy($0.utf8)) }
     }

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CRabbitMQ
+import MeshBridgeCore
+
+/// Creates a connector's lock, exchange, queue and bindings, and restores them after a deletion.
+struct RabbitMQTopology {
+    enum Role { case publisher, consumer }
+
+    /// The broker does not announce that a binding was deleted.
+    private static let bindInterval = Duration.seconds(10)
+
+    private let settings: RabbitMQSettings
+    private let role: Role
+    private let client: String
+    private var attempts = 0
+    private var hasWarned = false
+    private var hasSeenQueue = false
+    private var boundAt = ContinuousClock.now
+    /// Set when a queue was lost. The connector takes it and reports it.
+    var gap: String?
+
+    init(_ settings: RabbitMQSettings, role: Role, client: String) {
+        self.settings = settings
+        self.role = role
+        self.client = client
+    }
+
+    mutating func connect() throws -> RabbitMQConnection {
+        defer { attempts += 1 }
+        let connection = try RabbitMQConnection(settings.broker, attempt: attempts)
+        try lock(on: connection)
+        if try !connection.hasExchange(settings.exchange) {
+            try connection.declareExchange(settings.exchange)
+        }
+        guard let queue = settings.queue else { return connection }
+        if try !connection.hasQueue(queue) {
+            try create(queue, on: connection)
+            if hasSeenQueue {
+                gap = "RabbitMQ: the queue '\(queue)' was deleted, with any messages that it held"
+            }
+        }
+        hasSeenQueue = true
+        try bind(on: connection)
+        return connection
+    }
+
+    /// An exclusive consumer would not do: quorum queues ignore the flag, and on other queues it
+    /// would shut out bridges that share the queue on purpose.
+    private mutating func lock(on connection: RabbitMQConnection) throws {
+        let place = Fingerprint.of([settings.exchange, settings.queue ?? ""]).prefix(8)
+        let name = "\(client)-lock-\(place)"
+        let refusal = try connection.refusal {
+            try connection.declareQueue(
+                name, isExclusive: true, arguments: ["x-queue-type": .text("classic")])
+        }
+        guard let refusal else { return }
+        if refusal.code == AMQP_RESOURCE_LOCKED { throw Standby() }
+        if !hasWarned { Log.warning(client, "running without a lock for a standby: \(refusal)") }
+        hasWarned = true
+    }
+
+    private func create(_ queue: String, on connection: RabbitMQConnection) throws {
+        var arguments: AMQPFields = ["x-queue-type": .text("quorum")]
+        // RabbitMQ 4 drops a message after 20 redeliveries. Every client that declares the queue
+        // must repeat this argument, so it is set only where it is needed. The value -1 also means
+        // no limit, but version 3 reads it as 0, and it makes the queue's log grow in some others.
+        if role == .consumer, connection.brokerMajorVersion != 3 {
+            arguments["x-delivery-limit"] = .integer(.max)
+        }
+        try connection.declareQueue(queue, arguments: arguments)
+    }
+
+    /// Throws if the queue or the exchange is missing, so that the next `connect` creates it.
+    mutating func bind(on connection: RabbitMQConnection) throws {
+        boundAt = .now
+        guard let queue = settings.queue else { return }
+        if settings.bindings.isEmpty { _ = try connection.depth(of: queue) }
+        for pattern in settings.bindings {
+            try connection.call {
+                amqp_queue_bind(
+                    connection.handle, connection.channel, $0.amqp(queue),
+                    $0.amqp(settings.exchange), $0.amqp(pattern), amqp_empty_table)
+            }
+        }
+    }
+
+    mutating func bindIfDue(on connection: RabbitMQConnection) throws {
+        guard connection.alarm == nil, .now > boundAt + Self.bindInterval else { return }
+        try bind(on: connection)
+    }
+}
