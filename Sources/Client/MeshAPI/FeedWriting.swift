@@ -6,6 +6,7 @@ extension FeedPage {
         writer.object { writer in
             writer.member("caught_up", caughtUp)
             writer.array("events", events) { $1.write(to: &$0) }
+            if let expired { writer.dictionary("expired", expired) { $0.number($1) } }
             if let missing { writer.array("missing", missing) { $1.write(to: &$0) } }
             writer.nested("progress") { progress.write(to: &$0) }
         }

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A consumer of the paged feed that was away applies erasures with the function that the manual shows."""
 
+import http.client
 import json
 import re
 import unittest
@@ -63,6 +64,23 @@ class MissedErasures(unittest.TestCase):
         self.centre.ctl("erase", "orders", "ann", "--yes", f"--keys={self.mesh.keys}")
         events = eventually(lambda: [one for one in self.read(erasures=True) if one["type"] == "erasure"], "the event")
         self.assertEqual([("key" in one, "erased" in one) for one in events], [(False, True)])
+
+    def test_keyed_events_also_spare_later_entries(self):
+        manual = {}
+        exec(re.search(r"```python\n(.*?)```", MANUAL.read_text(), re.DOTALL)[1], manual)
+        self.put("ann", 1)
+        connection = http.client.HTTPConnection("127.0.0.1", self.centre.http_port, timeout=60)
+        self.addCleanup(connection.close)
+        body = json.dumps({"erasures": True, "keyed": True})
+        connection.request("POST", "/v1/changes", body, {"Content-Type": "application/json"})
+        events = (event for line in connection.getresponse() for event in json.loads(line)["events"])
+        earlier = next(events)
+        self.erase("ann")
+        keyed = next(events)
+        self.assertEqual(keyed.get("key"), "ann")
+        self.put("ann", 2)
+        later = self.read()[-1]
+        self.assertEqual([manual["is_erased"](one, keyed["erased"]) for one in (earlier, later)], [True, False])
 
     def test_need_a_token_for_the_whole_namespace(self):
         for name, grant, namespaces, status in (

@@ -76,6 +76,12 @@ package struct ErasureSet: Sendable {
             proof: commit.proof.dropping(dropped), records: rest)
     }
 
+    /// The time and the places up to which a key's versions are erased.
+    package func bounds(of key: RecordKey) -> (before: UInt64, places: [Dot]) {
+        let all: [Reach] = matches(key)
+        return (all.map(\.before).max() ?? 0, all.flatMap(\.places))
+    }
+
     /// The lowest stamp that a new version of a key needs to survive; nil if it was never erased.
     package func firstStamp(of key: RecordKey) -> HybridTime? {
         matches(key).map(\.before).max().map { HybridTime(($0 + 1) << 16) }

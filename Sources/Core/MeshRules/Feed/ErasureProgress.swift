@@ -14,7 +14,7 @@ package struct ErasureProgress: Hashable, Sendable {
 
     package init() {}
 
-    init?(_ text: String) {
+    package init?(_ text: String) {
         guard let numbers = ProgressText.decode(text, count: 2) else { return nil }
         (count, checksum) = (numbers[0], numbers[1])
     }

@@ -62,6 +62,7 @@ package struct ScopeFollower: Sendable {
     /// Follows a scope whose records all come after the cursor.
     package init(newScope scope: Scope, filter: UInt64) {
         self.init(scope, ScopeProgress(filter: filter))
+        progress.expectsAll = true
         phase = .streaming
     }
 

@@ -26,6 +26,9 @@ package struct ScopeProgress: Sendable {
     private var changedLogs: Set<LogTag> = []
     /// Logs of which the consumer has received more than this server holds.
     private var lagging: Set<LogTag> = []
+    /// Whether the consumer's snapshot is over, so that it expects every further entry.
+    package var expectsAll: Bool = false
+    private var skipped: [Author: [ClosedRange<UInt64>]] = [:]
 
     /// The progress of a consumer that has received nothing.
     package init(filter: UInt64) { marker = ScopeMarker(filter: filter) }
@@ -56,6 +59,13 @@ package struct ScopeProgress: Sendable {
         return changes
     }
 
+    /// Returns the expected sequence numbers that were passed without a record since the last call.
+    package mutating func takeSkipped() -> [Author: [ClosedRange<UInt64>]] {
+        exchange(&skipped, with: [:])
+    }
+
+    /// Whether this server lacks records that the consumer has received.
+    package var isAhead: Bool { !lagging.isEmpty }
     /// Part of the ids of states.
     package var generation: UInt64 { marker.generation }
     /// Whether the consumer has received everything up to the cursor.
@@ -82,6 +92,7 @@ package struct ScopeProgress: Sendable {
     ///
     /// - Parameter filter: Nil if the connection leaves this scope out.
     package mutating func resume(with cursor: Cursor, filter: UInt64?) {
+        if isAttached { expectsAll = true }
         if cursor != .valid || filter == nil { detach() }
         let filter = filter ?? marker.filter
         let areStatesUnknown =
@@ -144,6 +155,9 @@ package struct ScopeProgress: Sendable {
         let spent = Dictionary(sealed.map { (LogTag($0.key), $0.value) }, uniquingKeysWith: max)
         var isSameHistory = true
         lagging = []
+        for (author, end) in sealed where held[LogTag(author)] == nil && highest(of: author) > 0 {
+            skip(author, through: end)
+        }
         for (tag, progress) in logs {
             guard let (log, head) = held[tag] else {
                 if spent[tag] ?? 0 >= progress.highest {
@@ -171,6 +185,7 @@ package struct ScopeProgress: Sendable {
     /// Notes that a record was delivered, or needs no event of its own.
     package mutating func note(_ dot: Dot, isState: Bool) {
         if isState { marker.flags.formUnion([.hasStates, .isInexact]) }
+        skip(dot.author, through: max(dot.sequence, 1) - 1)
         let tag = LogTag(dot.author)
         var progress = logs[tag] ?? LogProgress()
         progress.highest = max(progress.highest, dot.sequence)
@@ -185,6 +200,7 @@ package struct ScopeProgress: Sendable {
         // A frontier from another server stays until its commit could be compared.
         guard sequence > progress.through, !lagging.contains(tag) else { return }
         if hasStates { marker.flags.insert(.isInexact) }
+        skip(author, through: sequence)
         (progress.through, progress.commit) = (sequence, 0)
         progress.highest = max(progress.highest, sequence)
         set(progress, for: tag)
@@ -216,6 +232,14 @@ package struct ScopeProgress: Sendable {
     package mutating func settle() {
         marker.flags.subtract([.isInexact, .isResetting])
         if lagging.isEmpty { marker.flags.insert(.isAttached) }
+        expectsAll = true
+    }
+
+    private mutating func skip(_ author: Author, through end: UInt64) {
+        guard !hasStates, !isResetting else { return }
+        let received: UInt64 = highest(of: author)
+        guard end > received, expectsAll || received > 0 else { return }
+        skipped[author, default: []].append((received + 1)...end)
     }
 
     private mutating func set(_ progress: LogProgress?, for tag: LogTag) {

@@ -14,6 +14,7 @@ package struct FeedPager: Sendable {
     private let access: Access
     private let start = ContinuousClock.now
     private var feed: PagedFeed
+    private let wantsErasures: Bool
     /// Whether the consumer wants further changes once it has caught up.
     package let follows: Bool
     package let subscription: ChangeSubscription
@@ -27,6 +28,7 @@ package struct FeedPager: Sendable {
             to: request.subscription.wantsErasures
                 ? .everything : .records(namespaces: filter.namespaces, sites: filter.sites))
         (self.store, self.access, follows) = (store, filter.access, request.follows)
+        wantsErasures = request.subscription.wantsErasures
         feed = try PagedFeed(
             store, request.subscription, filter: filter.paged)
     }
@@ -42,12 +44,30 @@ package struct FeedPager: Sendable {
         do {
             let page = try feed.nextPage(at: .now - start)
             let mesh: MeshID = store.identity.root.meshID
-            return (page.items.map { FeedEvent($0, mesh: mesh) }, page.isCaughtUp)
+            return (page.items.map { event(for: $0, mesh: mesh) }, page.isCaughtUp)
         } catch PagedFeed.Interruption.outrun {
             throw MeshError(.busy, "records were purged while the feed was behind; resume the feed")
         } catch is PagedFeed.Interruption {
             throw MeshError(.busy, "the server is repairing its database; resume the feed")
         }
+    }
+
+    private func event(for item: FeedItem, mesh: MeshID) -> FeedEvent {
+        var event = FeedEvent(item, mesh: mesh)
+        if wantsErasures, case .removal(let key, .erased) = item.kind,
+            let bounds = store.purging.erasures[item.scope]?.bounds(of: key)
+        {
+            event.erased = ErasedRecords(
+                [Erasure.Target(key: key, in: item.scope, mesh: mesh)], in: item.scope,
+                upTo: bounds, mesh: mesh)
+        }
+        return event
+    }
+
+    /// Returns `FeedPage.expired` for the pages since the last call.
+    package mutating func takeExpired() -> [String: UInt64]? {
+        let counts: [(String, UInt64)] = feed.takeExpired().map { ($0.description, $1) }
+        return counts.isEmpty ? nil : Dictionary(uniqueKeysWithValues: counts)
     }
 
     /// Returns what the events since the last call add to the consumer's progress.
@@ -61,14 +81,23 @@ package struct FeedPager: Sendable {
 
 extension ErasedRecords {
     fileprivate init(_ erasure: Erasure, mesh: MeshID) {
-        let (domain, salt) = Erasure.Target.hashContext(of: erasure.scope, mesh: mesh)
+        self.init(
+            erasure.targets, in: erasure.scope, upTo: (erasure.before, erasure.places.dots),
+            mesh: mesh)
+    }
+
+    fileprivate init(
+        _ targets: [Erasure.Target], in scope: Scope, upTo bounds: (before: UInt64, places: [Dot]),
+        mesh: MeshID
+    ) {
+        let (domain, salt) = Erasure.Target.hashContext(of: scope, mesh: mesh)
         self.init(
             domain: Hex.encode(domain), salt: Hex.encode(salt),
-            targets: erasure.targets.map {
+            targets: targets.map {
                 Target(hash: Hex.encode($0.hash.array), prefix: $0.prefixLength)
             },
-            beforeMs: erasure.before,
-            places: erasure.places.dots.map {
+            beforeMs: bounds.before,
+            places: bounds.places.map {
                 Place(
                     author: $0.author.node.description, life: String($0.author.life.value),
                     sequence: $0.sequence)

@@ -27,6 +27,7 @@ struct FeedRequestReader {
             case "follow": follows = try json.bool()
             case "reset": subscription.resets = try json.bool()
             case "erasures": subscription.wantsErasures = try json.bool()
+            case "keyed": subscription.wantsErasedKeys = try json.bool()
             case "start":
                 guard let start = FeedRequest.Start(rawValue: try json.text()) else {
                     throw json.failure("'start' must be 'snapshot' or 'now'")

@@ -34,6 +34,7 @@ struct FleetFeed: Sendable {
             FeedRequest.self,
             members: [
                 "namespaces", "sites", "prefix", "follow", "start", "reset", "progress", "erasures",
+                "keyed",
             ])
         let shares = resources.partitions.map.shares
         let start = try FleetCursor(request.progress?.cursor, ranges: shares.map(\.range))

@@ -89,8 +89,10 @@ private struct PageSender {
             let isQuiet = lastCaughtUp.map { .now - $0 < Self.heartbeat } ?? false
             if !events.isEmpty || !isCaughtUp || !isQuiet {
                 var json = JSONWriter()
-                FeedPage(events: events, progress: pager.takeProgress(), caughtUp: isCaughtUp)
-                    .write(to: &json)
+                var page = FeedPage(
+                    events: events, progress: pager.takeProgress(), caughtUp: isCaughtUp)
+                page.expired = pager.takeExpired()
+                page.write(to: &json)
                 json.endLine()
                 try await writer.write(ByteBuffer(bytes: json.bytes))
                 lastCaughtUp = isCaughtUp ? .now : nil

@@ -34,6 +34,8 @@ package struct FeedSubscription: Sendable {
     package var resets = false
     /// Whether the consumer can match the hashes of erased keys.
     package var wantsErasures: Bool = false
+    /// Whether such a consumer also wants the keys that are erased while it is connected.
+    package var wantsErasedKeys: Bool = false
 
     /// A new consumer.
     package init() {}

@@ -69,6 +69,8 @@ package struct PagedFeed: Sendable {
     private var unsettled: Set<Scope> = []
     private var changed: Set<Scope> = []
     private let wantsErasures: Bool
+    private let wantsErasedKeys: Bool
+    private var expired: [Scope: UInt64] = [:]
     private var erasuresVersion: Int = 0
     /// The scopes that may have erasures which the consumer has not received.
     private var erased: Set<Scope> = []
@@ -81,6 +83,7 @@ package struct PagedFeed: Sendable {
         (self.pageSize, horizon) = (pageSize, store.purging.horizon)
         (self.store, self.filter, epoch) = (store, filter, store.epoch)
         wantsErasures = subscription.wantsErasures
+        wantsErasedKeys = subscription.wantsErasedKeys
         let worth = try subscription.cursor.map { try Self.worth(of: $0, at: store) } ?? .unusable
         position =
             subscription.cursor.flatMap { worth == .valid ? $0.position : nil }
@@ -90,6 +93,8 @@ package struct PagedFeed: Sendable {
         for scope in Set(held).union(subscription.scopes.keys).sorted(by: >) {
             let fingerprint = filter.includesScope(scope) ? filter.fingerprint(scope) : nil
             var progress = subscription.scopes[scope] ?? ScopeProgress(filter: fingerprint ?? 0)
+            // A cursor comes with all scopes of its time, so this one has begun since.
+            progress.expectsAll = subscription.cursor != nil && subscription.scopes[scope] == nil
             progress.resume(with: worth, filter: fingerprint)
             if subscription.resets { progress.requireReset() }
             if fingerprint != nil, progress.erasures != ErasureProgress() {
@@ -127,6 +132,7 @@ package struct PagedFeed: Sendable {
                 try followers[log.scope]?.progress.anchor(
                     log, at: snapshot.head(of: log), commit: snapshot.commitID)
             }
+            for scope in changed { try countExpired(in: scope, from: snapshot) }
             return snapshot.damage.isEmpty ? page : nil
         }
         guard store.epoch == epoch else { throw Interruption.newEpoch }
@@ -144,6 +150,18 @@ package struct PagedFeed: Sendable {
         }
         changed = []
         return (PagedCursor(server: store.author.node, epoch: epoch, position: position), entries)
+    }
+
+    /// Returns how many log entries the pages since the last call have passed as expired.
+    package mutating func takeExpired() -> [Scope: UInt64] { exchange(&expired, with: [:]) }
+
+    private mutating func countExpired(in scope: Scope, from snapshot: any RecordSnapshot) throws {
+        guard let skipped = followers[scope]?.progress.takeSkipped(), !skipped.isEmpty else {
+            return
+        }
+        let count: UInt64 = try snapshot.expiredCount(
+            among: skipped, in: scope, root: store.identity.root)
+        if count > 0 { expired[scope, default: 0] &+= count }
     }
 
     private mutating func fill(
@@ -252,7 +270,8 @@ package struct PagedFeed: Sendable {
                         page.add(followers[scope]?.takeRemoval(of: key, leaving: versions))
                     }
                     // A bare key also selects later entries, which a restored server may lack.
-                    if cause != .erased || !wantsErasures {
+                    let sendsKey = wantsErasedKeys && followers[scope]?.progress.isAhead == false
+                    if cause != .erased || !wantsErasures || sendsKey {
                         page.add(cause.map { FeedItem(removalOf: name, $0, at: entry.position) })
                     }
                 }

@@ -13,6 +13,7 @@ enum FeedSchemas {
                 "start": ["type": "string", "enum": ["snapshot", "now"]],
                 "reset": .flag("Send all current records again."),
                 "erasures": .flag("Send every erasure as hashes, even one that was missed."),
+                "keyed": .flag("With `erasures`, also send the keys that are being erased."),
                 "progress": ["anyOf": [progress(entries: ["string"]), ["type": "null"]]],
             ], required: [], isClosed: true))
 
@@ -23,6 +24,10 @@ enum FeedSchemas {
                 "events": .list(event, "In the order of application."),
                 "progress": progress(entries: ["string", "null"]),
                 "caught_up": ["type": "boolean"],
+                "expired": [
+                    "type": "object", "additionalProperties": ["type": "integer"],
+                    "description": "By scope, the log entries that expired before they were read.",
+                ],
                 "missing": PartitionSchemas.missing,
             ], required: ["events", "progress", "caught_up"]))
 

@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+internal import MeshCore
+internal import MeshCrypto
+
+/// Tells which records an erasure covers. It spares those that were written after it.
+package struct ErasureMatcher: Sendable {
+    private let erased: ErasedRecords
+    private let domain: [UInt8]
+    private let salt: [UInt8]
+    /// The key is the length of the prefix, or nil for whole keys.
+    private let hashes: [Int?: Set<String>]
+
+    package init(_ erased: ErasedRecords) {
+        self.erased = erased
+        (domain, salt) = (Hex.decode(erased.domain) ?? [], Hex.decode(erased.salt) ?? [])
+        hashes = Dictionary(grouping: erased.targets, by: \.prefix).mapValues {
+            Set($0.map(\.hash))
+        }
+    }
+
+    /// Whether the erasure names this key. Later values of the key are not erased.
+    package func matches(_ key: String) -> Bool {
+        hashes.contains { length, hashes in
+            if let length, !(0...key.utf8.count).contains(length) { return false }
+            let rest: [UInt8] = salt + key.utf8.prefix(length ?? key.utf8.count)
+            let count: [UInt8] = (0..<8).map { UInt8(truncatingIfNeeded: rest.count >> (8 * $0)) }
+            return hashes.contains(Hex.encode(Blake2b.hash(domain + count + rest).array))
+        }
+    }
+
+    /// A record without a time, which is a deletion without a version, counts as earlier.
+    package func covers(
+        key: String, writtenMs: UInt64?, author: String?, life: String?, sequence: UInt64?
+    ) -> Bool {
+        let isPlaced: Bool = erased.places.contains {
+            $0.author == author && $0.life == life && sequence ?? .max <= $0.sequence
+        }
+        return (isPlaced || writtenMs ?? 0 <= erased.beforeMs) && matches(key)
+    }
+
+    /// - Parameter event: an event of the erasure's scope.
+    package func covers(_ event: FeedEvent) -> Bool {
+        guard let key = event.key else { return false }
+        return covers(
+            key: key, writtenMs: event.writtenMs, author: event.author, life: event.life,
+            sequence: event.sequence)
+    }
+}

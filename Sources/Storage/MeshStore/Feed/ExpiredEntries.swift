@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshTrust
+
+extension RecordSnapshot {
+    /// Counts the sequence numbers that belonged to log entries which retention has removed.
+    func expiredCount(
+        among skipped: [Author: [ClosedRange<UInt64>]], in scope: Scope, root: RootDocument
+    ) throws -> UInt64 {
+        let states: [KeyState] = try everything(
+            in: PurgeList.scope(for: scope), prefix: PurgeList.prefix(for: scope))
+        guard !states.isEmpty, let key = BuiltIn.policyKey(of: scope.namespace) else { return 0 }
+        // The lists of other merge kinds hold superseded versions, which no consumer misses.
+        let bodies: [[UInt8]] = try versions(of: key).map(\.held.record.body)
+        guard PolicyDocument.ordered(bodies, root: root).first?.policy.merge == .log else {
+            return 0
+        }
+        let listed: DotSet = ScopeLists(of: scope, states).listed
+        var count: UInt64 = 0
+        for (author, ranges) in skipped {
+            let all = SequenceSet(ranges)
+            let unlisted: SequenceSet = all.subtracting(listed.logs[author] ?? SequenceSet())
+            for range in all.subtracting(unlisted).ranges {
+                count &+= range.upperBound - range.lowerBound + 1
+            }
+        }
+        return count
+    }
+}
