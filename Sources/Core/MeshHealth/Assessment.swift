@@ -53,11 +53,15 @@ package struct Assessment: Sendable {
             notices.append(HealthIssue(.siteVacant, server.name))
         }
         let bySite = Dictionary(grouping: notices) { String($0.subject.prefix { $0 != "/" }) }
+            .merging(connectorIssues) { $0 + $1 }
         let sites = members.map { SiteHealth($0.key, $0.value, notices: bySite[$0.key] ?? []) }
         return SiteHealth.Verdict.allCases.flatMap { verdict in
             sites.filter { $0.verdict == verdict }.sorted { $0.site < $1.site }
         }
     }
+
+    /// The issues of connectors, by site. They concern a site, and none of its servers.
+    package var connectorIssues: [String: [HealthIssue]] { facts.connectorIssues() }
 
     /// What the operator of this server's site should look at, this server's issues first.
     package var siteIssues: [HealthIssue] {
@@ -84,7 +88,7 @@ package struct Assessment: Sendable {
         if facts.own.isCentral, facts.hasMembers, !facts.hasLinks {
             issues.append(HealthIssue(.noPeers, facts.own.name))
         }
-        return issues + notices
+        return issues + notices + connectorIssues[facts.own.standing.site, default: []]
     }
 
     /// `siteIssues`, and the known issues of those among `others` that respond from other sites.
@@ -92,7 +96,11 @@ package struct Assessment: Sendable {
         let home = facts.own.standing.site
         let far = others.filter { $0.standing.site != home && $0.standing.state == .alive }
             .flatMap(\.issues)
-        return siteIssues + far.filter { $0.code.kind == .fault || $0.code.kind == .stall }
+        let bySite: [String: [HealthIssue]] = connectorIssues
+        let connectors: [HealthIssue] = Set(others.map(\.standing.site)).subtracting([home])
+            .sorted().flatMap { bySite[$0] ?? [] }
+        let known: [HealthIssue] = far.filter { $0.code.kind == .fault || $0.code.kind == .stall }
+        return siteIssues + known + connectors
     }
 
     /// Findings about identities, for which only this server may hold the evidence.

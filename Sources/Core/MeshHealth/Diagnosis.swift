@@ -79,6 +79,27 @@ package struct Diagnosis {
         return worst ?? inSync(name, with: linked)
     }
 
+    /// Diagnoses `SITE/BRIDGE/CONNECTOR`; nil if no such connector has reported.
+    package func connector(_ name: String) -> HealthIssue? {
+        guard let site = facts.connectors.first(where: { $1.contains { $0.name == name } })?.key
+        else { return nil }
+        if let issue = facts.connectorIssues(where: { $0.name == name })[site]?.first {
+            return issue
+        }
+        // Another site's record is only as recent as that site's replication.
+        let cause: HealthIssue? =
+            site == facts.own.standing.site
+            ? ownFault : records(name, at: facts.peers.filter { $0.standing.site == site })
+        return cause ?? HealthIssue(.inSync, name)
+    }
+
+    /// Replaces the result `inSync` for a namespace with the first issue of one of its sinks.
+    package func includingSinks(of namespace: String, after cause: HealthIssue) -> HealthIssue {
+        guard cause.code == .inSync else { return cause }
+        let bySite = facts.connectorIssues { $0.delivered.contains(namespace) }
+        return bySite.values.compactMap(\.first).min { $0.subject < $1.subject } ?? cause
+    }
+
     /// Diagnoses a dialled address, and the server behind it if the last dial succeeded.
     package func address(_ address: AddressFacts) -> HealthIssue {
         if let failure = Self.failure(of: address, subject: address.address) { return failure }

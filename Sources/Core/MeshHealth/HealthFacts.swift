@@ -95,6 +95,8 @@ package struct HealthFacts: Sendable {
     package var wallSeconds: UInt64 = 0
     /// The content channels.
     package var content = ContentFacts()
+    /// The connectors, by the site whose health they belong to.
+    package var connectors: [String: [ConnectorFacts]] = [:]
     /// Every other known server.
     package var peers: [ServerFacts] = []
     /// Whether the centre is reachable.

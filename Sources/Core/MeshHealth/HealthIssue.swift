@@ -43,6 +43,17 @@ package struct HealthIssue: Hashable, Sendable {
         case approvalPending = "approval_pending"
         case keyNotEscrowed = "key_not_escrowed"
         case ticketReused = "ticket_reused"
+        // Connectors.
+        case connectorStopped = "connector_stopped"
+        case connectorSilent = "connector_silent"
+        case connectorPaused = "connector_paused"
+        case connectorFailing = "connector_failing"
+        case connectorStandby = "connector_standby"
+        case connectorDuplicate = "connector_duplicate"
+        case connectorGap = "connector_gap"
+        case connectorWarning = "connector_warning"
+        case connectorDeadLetters = "connector_dead_letters"
+        case connectorUnreadable = "connector_unreadable"
         // Discovery.
         case multicastDisabled = "multicast_disabled"
         case multicastBlocked = "multicast_blocked"
@@ -65,7 +76,7 @@ package struct HealthIssue: Hashable, Sendable {
     /// The name of a parameter. Raw values are part of the API.
     package enum Parameter: String, CaseIterable, Sendable {
         case address, cause, count, fingerprint, first, free, path, rate, reason, second, seconds
-        case servers, total, active, channel, port, release
+        case servers, total, active, channel, port, release, namespace
     }
 
     /// The value of a parameter.

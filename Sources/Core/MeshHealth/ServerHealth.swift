@@ -76,7 +76,7 @@ extension HealthIssue.Code {
     /// Whether the server cannot store records.
     var stopsWrites: Bool { self == .diskFull || self == .diskStalled || self == .diskReadOnly }
 
-    /// The check that fails; nil for findings of discovery and for the results of a diagnosis.
+    /// The check that fails; nil for connectors, discovery and the results of a diagnosis.
     package var check: HealthCheck? {
         switch self {
         case .away, .suspect, .linkBlocked, .centreUnreachable, .noPeers, .seedSilent, .siteVacant,
@@ -96,7 +96,10 @@ extension HealthIssue.Code {
         case .versionIncompatible, .unknownTrouble: .version
         case .multicastDisabled, .multicastBlocked, .noInterface, .interfaceMissing,
             .beaconSendFailed, .beaconUnreachable, .hostRejected, .inSync, .relayed, .left,
-            .dialFailed, .notDialled, .noGrant, .noReplica, .policyUnknown:
+            .dialFailed, .notDialled, .noGrant, .noReplica, .policyUnknown, .connectorStopped,
+            .connectorSilent, .connectorPaused, .connectorFailing, .connectorStandby,
+            .connectorDuplicate, .connectorGap, .connectorWarning, .connectorDeadLetters,
+            .connectorUnreadable:
             nil
         }
     }

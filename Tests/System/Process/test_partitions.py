@@ -225,6 +225,28 @@ class OneFleet(unittest.TestCase):
         for erasure in self.p1.admin("GET", "/v1/erasures").json()["erasures"]:
             self.assertEqual(rotation.count(erasure["id"]), 1, erasure["scope"])
 
+    def test_the_fleet_lists_each_connector_once(self):
+        path = "/v1/records/notes/status/b/out"
+        for server in (self.p1, self.low, self.high):
+            server.http("PUT", path, {"bridge": "b", "connector": "out"})
+            self.addCleanup(server.http, "DELETE", f"{path}?ack=central&wait=30s")
+        eventually(lambda: self.p2.http("GET", path).status == 200, "the centre's record")
+        centre, low, high = (f"{site}/b/out" for site in ("hq", LOW[0], HIGH[0]))
+
+        def subjects():
+            issues = self.p2.admin("GET", "/v1/peers").json()["issues"]
+            return sorted(issue["subject"] for issue in issues if issue["code"] == "connector_unreadable")
+
+        def holders(erasure):
+            return sorted(one["name"] for one in self.p2.admin("GET", f"/v1/erasures/{erasure}").json()["connectors"])
+
+        eventually(lambda: subjects() == sorted([centre, low, high]), "the issues")
+        for name in (centre, low, high):
+            self.assertIn("connector_unreadable", self.p1.ctl("why", name, "-o", "json", check=False).stdout, name)
+        for selection, names in (("prices x", [centre, low, high]), (f"orders x --site={HIGH[0]}", [centre, high])):
+            erasure = self.p1.ctl("erase", *selection.split(), "--keys=keys", "--yes").stdout.split()[-4]
+            eventually(lambda e=erasure, n=names: holders(e) == sorted(n), f"the holders of {selection}")
+
     def test_the_preview_of_a_shorter_retention_is_complete(self):
         preview = ("namespace", "set", "--retain=9d", "--dry-run")
         self.assertNotIn("partial", self.p1.ctl(*preview, "orders").stdout)

@@ -79,11 +79,25 @@ struct Erase: AsyncParsableCommand {
         let open = try await waiting.incomplete(of: ids, &reports)
         guard open.isEmpty else {
             for view in open { Erasures.show(view, noHeaders: false) }
+            let awaitsServers: Bool = open.contains { view in
+                let sinks: Int = (view.connectors ?? []).count {
+                    !["done", "former"].contains($0.state)
+                }
+                return view.holders &- view.confirmed > sinks
+            }
+            guard awaitsServers else {
+                throw Failure("the targets of some connectors have not erased yet", code: 2)
+            }
             throw Failure("some servers have not erased yet; they will when they can", code: 2)
         }
         var former: Set<String> = []
         for id in ids {
-            let servers = try await reports.erasure(id).servers ?? []
+            let view: ErasureView = try await reports.erasure(id)
+            for sink in view.connectors ?? [] where sink.state == "former" {
+                Console.complain(
+                    "\(sink.name) no longer delivers \(view.scope); erase at its target")
+            }
+            let servers = view.servers ?? []
             former.formUnion(servers.filter { $0.state == "former" }.map(\.name))
         }
         let servers: String = former.isEmpty ? "servers" : "current servers"

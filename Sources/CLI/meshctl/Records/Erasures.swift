@@ -8,10 +8,10 @@ import MeshClient
 /// Shows the progress of erasures.
 struct Erasures: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show which servers have carried out erasures.",
+        abstract: "Show which servers and connectors have carried out erasures.",
         discussion: """
-            Lists the erasures, or with an ID the state of each server. Exits with 2 while a server \
-            has not confirmed. Run it against a central server, which receives all receipts.
+            Lists the erasures, or with an ID the state of each server and sink. Exits with 2 while \
+            one has not confirmed. Run it against a central server, which receives all receipts.
 
             A restored or new centre does not know a server that has been offline since. So a \
             ticket in the key directory that the centre has not seen counts as an unconfirmed \
@@ -74,7 +74,21 @@ struct Erasures: AsyncParsableCommand {
             [view.scope, $0.name, $0.state, note(on: $0)]
         }
         Console.table(["SCOPE", "SERVER", "STATE", "NOTE"], rows, noHeaders: noHeaders)
+        let sinks: [[String]] = (view.connectors ?? []).map {
+            [view.scope, $0.name, $0.state, sinkNotes[$0.state] ?? ""]
+        }
+        guard !sinks.isEmpty else { return }
+        if !noHeaders { Console.line("") }
+        Console.table(["SCOPE", "CONNECTOR", "STATE", "NOTE"], sinks, noHeaders: noHeaders)
     }
+
+    private static let sinkNotes = [
+        "pending": "its target has not confirmed; see 'meshctl bridge status'",
+        "refused": "the erasure was refused or skipped; replay its dead letter",
+        "too_old": "upgrade meshbridge",
+        "unknown": "its status record is unreadable",
+        "former": "it no longer delivers this scope; erase at its target",
+    ]
 
     private static func note(on server: ErasureView.Server) -> String {
         guard server.state == "unseen", let ticket = server.ticket else {
@@ -97,7 +111,7 @@ struct Erasures: AsyncParsableCommand {
 struct ErasureWait: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "Wait up to this long for all servers to confirm, or exit with 2.", valueName: "seconds"
+            "Wait up to this long for all holders to confirm, or exit with 2.", valueName: "seconds"
         ))
     var wait: UInt32?
     @Flag(help: "Count only the servers that the centre knows, and no unused tickets.")

@@ -56,6 +56,7 @@ struct PartialErasures {
             view.holders &+= part.holders
             view.confirmed &+= part.confirmed
             view.servers? += part.servers ?? []
+            view.connectors? += part.connectors ?? []
         }
         view.holders &+= partitions.all.count + partitions.uncovered.count - parts.count
         return view

@@ -12,7 +12,7 @@ internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 
-/// The known servers, and what their receipts say about erasures.
+/// The known servers and sinks, and what their receipts say about erasures.
 struct ErasureHolders {
     struct Server {
         let certificate: Certificate
@@ -37,7 +37,7 @@ struct ErasureHolders {
     }
 
     enum State: String {
-        case done, pending, unknown, former
+        case done, pending, unknown, former, refused
         case rowsDeleted = "rows_deleted"
         case backupRemains = "backup_remains"
         case tooOld = "too_old"
@@ -61,6 +61,7 @@ struct ErasureHolders {
         }
 
         fileprivate let entries: [Entry]
+        fileprivate let sinks: [ErasureSinks.Holder]
 
         func view(of erasure: Erasure, listsServers: Bool) -> ErasureView {
             let id = erasure.id
@@ -77,6 +78,14 @@ struct ErasureHolders {
                 view.holders += 1
                 if state == .done || state == .rowsDeleted { view.confirmed += 1 }
             }
+            view.connectors = listsServers ? [] : nil
+            for sink in sinks {
+                let state: State = sink.state(of: id)
+                view.connectors?.append(.init(name: sink.name, state: state.rawValue))
+                guard sink.isCurrent else { continue }
+                view.holders += 1
+                if state == .done { view.confirmed += 1 }
+            }
             return view
         }
     }
@@ -88,11 +97,13 @@ struct ErasureHolders {
     private let store: Store
     private let partitions: PartitionService
     private let servers: [Server]
+    private let sinks: ErasureSinks
     private let histories: [NodeID: [Certificate]]
 
     init(_ surveyor: FleetSurveyor, partitions: PartitionService) async throws {
         (store, self.partitions) = (surveyor.store, partitions)
         let survey = try await FleetSurvey(surveyor)
+        sinks = ErasureSinks(surveyor.store)
         servers = survey.servers.map { server in
             let report = survey.snapshot.reports.all[server.facts.id]?.report
             // A report without a version comes from an older program.
@@ -133,12 +144,13 @@ struct ErasureHolders {
 
     /// - Parameter erasures: All erasures of one scope.
     func progress(of erasures: [Erasure]) throws -> Progress {
-        guard let scope = erasures.first?.scope else { return Progress(entries: []) }
-        let ids = ErasureSet(erasures, of: scope, mesh: store.identity.root.meshID).ids
+        guard let scope = erasures.first?.scope else { return Progress(entries: [], sinks: []) }
+        let set = ErasureSet(erasures, of: scope, mesh: store.identity.root.meshID)
+        let (ids, holders) = (set.ids, holders(of: scope))
         // Most servers have the same receipt.
         var confirmed: [ErasureReceipt?: Set<String>] = [nil: []]
         let hasFiles: Bool = try Eraser(store).concernsFiles(scope)
-        let entries = try holders(of: scope).map { server in
+        let entries = try holders.map { server in
             let receipts = ErasureReceipts(of: server.certificate, in: store)
             let receipt = try receipts.receipt(for: scope)
             if confirmed[receipt] == nil { confirmed[receipt] = receipt?.confirmed(among: ids) }
@@ -154,6 +166,21 @@ struct ErasureHolders {
                 server: server, confirmed: confirmed[receipt] ?? [],
                 stateIfConfirmed: outcome, stateOtherwise: waiting)
         }
-        return Progress(entries: entries)
+        let targets: [ErasureSinks.Holder] = try sites(of: holders, holding: scope).flatMap {
+            try sinks.holders(of: scope, erasures: set, at: $0.key, isServed: $0.value)
+        }
+        return Progress(entries: entries, sinks: targets.sorted { $0.name < $1.name })
+    }
+
+    /// The sites whose sinks this server counts, and whether each still replicates the scope.
+    private func sites(of holders: [Server], holding scope: Scope) -> [String: Bool] {
+        var sites = Dictionary(grouping: holders, by: \.certificate.ticket.appSite).mapValues {
+            $0.contains { $0.isMember && $0.certificate.allows(.read, scope) }
+        }
+        // All partitions see the centre's sinks, and their reports on a shared scope are added up.
+        if scope.soleSite(appSite: store.appSite) == nil, !partitions.serves(store.appSite) {
+            sites[store.appSite] = nil
+        }
+        return sites
     }
 }

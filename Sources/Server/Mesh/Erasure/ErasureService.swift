@@ -101,6 +101,8 @@ package struct ErasureService: Sendable {
 }
 
 extension Scope {
+    var siteName: String? { if case .site(let name) = audience { name } else { nil } }
+
     /// The site of a scope that only one partition holds; nil if all hold it.
     func soleSite(appSite: String) -> String? {
         guard case .site(let site) = audience, site != appSite else { return nil }

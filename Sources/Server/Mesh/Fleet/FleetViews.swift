@@ -74,7 +74,7 @@ extension SiteView {
         let trouble = site.issues.map { issue in
             let view = HealthText(issue).view
             var trouble = Trouble(
-                node: String(issue.subject.dropFirst(site.site.count + 1)),
+                node: String(issue.subject.drop { $0 != "/" }.dropFirst()),
                 code: issue.code == .unknownTrouble ? issue.text(.cause) ?? view.code : view.code,
                 detail: view.message)
             trouble.issue = view

@@ -101,6 +101,7 @@ package struct HealthMonitor: Sendable {
         { last in
             try await read { store in
                 var facts: StoredFacts = try StoredFacts(store, after: last)
+                facts.connectors.step(in: store, servers: facts.certificates, clock: clock)
                 // Corrupt notes must not hide the other facts.
                 facts.backup =
                     store.attempt("read the time of the last backup") { try backups.status() }

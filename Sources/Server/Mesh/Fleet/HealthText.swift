@@ -83,6 +83,16 @@ struct HealthText {
             "no central server has confirmed that it holds the storage key of \(subject), which may stay locked after a power cut; \(counted("neighbour") ?? "no neighbour") confirmed"
         case .ticketReused:
             "two servers joined with the ticket of \(subject): \(text(.first, "").prefix(16)) was seen first here, \(text(.second, "").prefix(16)) is refused"
+        case .connectorStopped: "\(connector) was stopped"
+        case .connectorSilent: "\(connector) has not reported\(age(" for at least "))"
+        case .connectorPaused: "\(connector) is paused"
+        case .connectorFailing: "\(connector) is failing, and has been held up\(age(" for "))"
+        case .connectorStandby: "\(connector) waits as a standby, but no bridge is active"
+        case .connectorDuplicate: "two bridges run \(connector) at the same time"
+        case .connectorGap: "\(connector) has missed some data"
+        case .connectorWarning: "\(connector) has a warning"
+        case .connectorDeadLetters: "\(connector) has \(counted("dead letter") ?? "dead letters")"
+        case .connectorUnreadable: "the status of \(connector) is malformed or of a newer release"
         case .multicastDisabled:
             "multicast is turned off, so only seeds and known addresses are dialled"
         case .multicastBlocked:
@@ -157,6 +167,17 @@ struct HealthText {
         case .keyNotEscrowed: "restore the link to the centre"
         case .ticketReused:
             "find out which is yours, then run: meshctl revoke OTHER --keep-ticket --keys KEYS"
+        case .connectorStopped, .connectorSilent:
+            "start meshbridge and check its log; if the connector is retired, run: \(statusRemoval)"
+        case .connectorPaused: "\(bridgeStatus), then run: \(bridgeCommand("resume"))"
+        case .connectorFailing, .connectorWarning: bridgeStatus
+        case .connectorStandby: "start the other bridge, or end the session that locks the target"
+        case .connectorDuplicate: "\(bridgeStatus), then stop or rename one of them"
+        case .connectorGap:
+            "\(bridgeStatus), replace the data, then run: \(bridgeCommand("acknowledge"))"
+        case .connectorDeadLetters:
+            "replay or discard them; to list them, run: \(bridgeCommand("dead-letters"))"
+        case .connectorUnreadable: "upgrade this server, or run: \(statusRemoval)"
         case .multicastDisabled: "set discovery.enabled to turn it on"
         case .multicastBlocked:
             "check IGMP snooping, access points and firewalls for UDP port 7375"
@@ -187,6 +208,29 @@ struct HealthText {
         case .ownAddress: "remove the address from this server's seeds"
         default: "check that meshd is running there and that no firewall blocks the TCP port"
         }
+    }
+
+    // MARK: Connectors
+
+    private var connector: String { "the connector \(subject)" }
+
+    private var connectorPath: Substring { subject.drop { $0 != "/" }.dropFirst() }
+
+    private var siteOption: String { "--site \(subject.prefix { $0 != "/" })" }
+
+    private var bridgeOptions: String {
+        issue.text(.namespace) == ConnectorKeys.defaultNamespace
+            ? siteOption : siteOption + text(.namespace, " --namespace ")
+    }
+
+    private var bridgeStatus: String { "see 'meshctl bridge status \(bridgeOptions)'" }
+
+    private func bridgeCommand(_ name: String) -> String {
+        "meshctl bridge \(name) \(connectorPath) \(bridgeOptions)"
+    }
+
+    private var statusRemoval: String {
+        "meshctl delete\(text(.namespace, " ")) status/\(connectorPath) \(siteOption)"
     }
 
     // MARK: Phrases

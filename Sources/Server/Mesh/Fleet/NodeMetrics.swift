@@ -183,6 +183,7 @@ private struct NodeMetrics {
     /// Sites behind NAT cannot be scraped, so the centre exposes what they report.
     private func sites() -> [Metric] {
         let sites = health.assessment.sites
+        let connectors: [String: [HealthIssue]] = health.assessment.connectorIssues
         func gauge<Value: Numeric>(
             _ name: String, _ help: String, value: (SiteHealth) -> Value?
         ) -> Metric {
@@ -195,6 +196,9 @@ private struct NodeMetrics {
             gauge("site_servers", "Servers of a site.") { $0.servers.count },
             gauge("site_servers_alive", "Reachable servers of a site.") { $0.alive },
             gauge("site_trouble", "Health issues of a site.") { $0.issues.count },
+            gauge("site_connector_issues", "Health issues of an online site's connectors.") {
+                connectors[$0.site]?.count
+            },
             gauge("site_versions", "Different meshd versions at a site.") { $0.versions.count },
             gauge("site_behind_records", "Most records that a site's server lacks.") {
                 $0.lack?.count

@@ -14,6 +14,7 @@ struct StoredFacts: Sendable {
     private(set) var corruptRecords = 0
     private(set) var databaseBytes = 0
     var backup: BackupStatus?
+    var connectors = ConnectorScan()
     /// Nil unless the store is in a database server.
     private(set) var standbys: StandbyCount?
     private var revocations: [Revocation] = []
@@ -24,6 +25,7 @@ struct StoredFacts: Sendable {
     /// Blocks on the disk.
     init(_ store: Store, after last: StoredFacts) throws {
         certificates = try store.certificates.latest()
+        connectors = last.connectors
         forked = try store.logs.forkedAuthors()
         corruptRecords = try store.damageCount(in: nil)
         databaseBytes = try store.diskBytes()

@@ -18,17 +18,24 @@ struct WhyService {
     private var diagnosis: Diagnosis { Diagnosis(survey.assessment) }
 
     func why(_ subject: String) async throws -> WhyView {
-        if subject.contains("@") { return try why(FleetService.scope(subject)) }
+        if subject.contains("@") {
+            let scope: Scope = try FleetService.scope(subject)
+            return WhyView(scope.description, try cause(in: scope))
+        }
         if let server = try server(named: subject) { return try await why(server) }
         if let address = survey.fleet.addresses.first(where: { $0.address == subject }) {
             return WhyView(subject, diagnosis.address(address), addresses: [AddressView(address)])
         }
         if let policy = try store.policies.current(of: subject) {
             let scope = policy.scope(of: subject, site: store.appSite)
-            guard case .site = scope.audience, store.fleet.certificate.ticket.isCentral else {
-                return try why(scope)
-            }
-            return WhyView(subject, diagnosis.everySite(of: subject))
+            let isEverySite = scope.siteName != nil && store.fleet.certificate.ticket.isCentral
+            let first = try isEverySite ? diagnosis.everySite(of: subject) : cause(in: scope)
+            return WhyView(
+                isEverySite ? subject : scope.description,
+                diagnosis.includingSinks(of: subject, after: first))
+        }
+        for name in [subject, "\(store.appSite)/\(subject)"] {
+            if let cause = diagnosis.connector(name) { return WhyView(name, cause) }
         }
         if survey.fleet.servers.contains(where: { $0.facts.standing.site == subject }) {
             throw Problem(.notFound, "'\(subject)' is a site (run: meshctl sites \(subject))")
@@ -48,14 +55,13 @@ struct WhyService {
         return matches.first
     }
 
-    private func why(_ scope: Scope) throws -> WhyView {
+    private func cause(in scope: Scope) throws -> HealthIssue {
         var facts = survey.assessment.facts
         if facts.corruptRecords > 0 { facts.corruptRecords = try store.damageCount(in: scope) }
         let replicas = survey.fleet.servers.filter { $0.certificate.allows(.read, scope) }
-        let cause = Diagnosis(Assessment(facts)).scope(
+        return Diagnosis(Assessment(facts)).scope(
             scope, replicas: Set(replicas.map(\.facts.id)),
             hasPolicy: try store.policies.current(of: scope.namespace) != nil)
-        return WhyView(scope.description, cause)
     }
 
     private func why(_ server: FleetSurvey.Server) async throws -> WhyView {

@@ -57,6 +57,16 @@ const WORDS = {
   replaced: ["warn", "% was replaced but is still running", "Switch the old server off."],
   copied: ["bad", "A copy of % is running", SUPPORT],
   forked: ["bad", "The disk of % was copied or restored", SUPPORT],
+  connector_stopped: ["warn", "The connector % is stopped", "Ask support to start it."],
+  connector_silent: ["warn", "The connector % is not responding", "Check that its computer is on, then call support."],
+  connector_paused: ["warn", "The connector % is paused", SUPPORT],
+  connector_failing: ["warn", "The connector % cannot pass data on", SUPPORT],
+  connector_standby: ["warn", "The connector % is locked out", SUPPORT],
+  connector_duplicate: ["warn", "The connector % is running twice", SUPPORT],
+  connector_gap: ["warn", "The connector % has missed some data", SUPPORT],
+  connector_warning: ["warn", "The connector % has a warning", SUPPORT],
+  connector_dead_letters: ["warn", "The connector % has set some data aside", SUPPORT],
+  connector_unreadable: ["warn", "The state of the connector % is unknown", SUPPORT],
 };
 
 /** @param {Issue} issue */

@@ -118,7 +118,8 @@ export function siteView(page) {
     const issues = ranked(status.issues ?? []);
     const servers = peers.filter((peer) => peer.site === site && isMember(peer));
     const others = sites.filter((one) => one.site !== site);
-    const summary = summarise(status, servers, issues);
+    const ofServers = issues.filter(({ code }) => !code.startsWith("connector_"));
+    const summary = summarise(status, servers, ofServers);
     const troubled = isCentral ? others.filter(({ state }) => state !== "well").length : 0;
     if (troubled && summary.tone === "ok") {
       Object.assign(summary, {
@@ -127,7 +128,7 @@ export function siteView(page) {
         detail: `${count(troubled, "site")} ${troubled === 1 ? "needs" : "need"} attention; see Fleet.`,
       });
     }
-    if (summary.tone === "ok" && connectors.data?.some(needsAttention)) {
+    if (summary.tone === "ok" && (ofServers.length < issues.length || connectors.data?.some(needsAttention))) {
       Object.assign(summary, {
         tone: "warn",
         title: "A connector needs attention.",

@@ -88,6 +88,7 @@ struct ErasureGathering: Sendable {
                 view.holders &+= part.holders
                 view.confirmed &+= part.confirmed
                 view.servers? += part.servers ?? []
+                view.connectors? += part.connectors ?? []
             }
             // A partition that has not received the erasure yet has at least one server to do it.
             if Scope(view.scope).flatMap(erasures.soleSite) == nil {

@@ -37,6 +37,10 @@ enum ErasureSchemas {
             required: [
                 "name": .text("SITE/NAME."), "state": .text("How far it has come; see Erasure.md."),
             ], optional: ["ticket": .text("The name of its ticket.")])
+        let connector: Schema = .object(required: [
+            "name": .text("SITE/BRIDGE/CONNECTOR."),
+            "state": .text("How far its target has come; see Erasure.md."),
+        ])
         return .named(
             "Erasure",
             .versioned(
@@ -45,9 +49,13 @@ enum ErasureSchemas {
                     "before_ms": .count("Versions up to this time are erased."),
                     "keys": .count("Whole keys that it names."),
                     "prefixes": .count("Prefixes that it names."),
-                    "holders": .count("Current servers that hold the scope."),
+                    "holders": .count("Current servers and sinks that hold the scope."),
                     "confirmed": .count("Those that have carried it out."),
-                ], optional: ["servers": .list(server, "Omitted in a list of erasures.")]))
+                ],
+                optional: [
+                    "servers": .list(server, "Omitted in a list of erasures."),
+                    "connectors": .list(connector, "Omitted in a list of erasures."),
+                ]))
     }()
 
     static let erasures: Schema = .named(

@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import MeshBridgeCore
+import MeshClient
+import MeshCore
+import Synchronization
+
+/// Publishes which erasures a sink's target has confirmed, for `meshctl erasures`.
+///
+/// The receipts are copied from the progress, so a restart or a standby writes any that are missing.
+final class ErasureReceipts: Sendable {
+    private static let entry = "erasures"
+    private static let interval = Duration.milliseconds(500)
+
+    private struct State {
+        /// The key is a scope.
+        var receipts: [String: String] = [:]
+        var hasChanged = false
+    }
+
+    private let selection: ConnectorErasures
+    private let mesh: MeshSession
+    private let monitor: Monitor
+    private let bridge: String
+    private let state = Mutex(State())
+
+    init(filter: FeedFilter, mesh: MeshSession, monitor: Monitor) {
+        selection = ConnectorErasures(namespaces: filter.namespaces, sites: filter.sites)
+        (self.mesh, self.monitor, bridge) = (mesh, monitor, monitor.reading.status.bridge)
+        monitor.setErasures(selection)
+    }
+
+    func load(_ progress: FeedProgress) {
+        let receipts: [String: String] = progress.scopes.compactMapValues { $0[Self.entry] }
+        state.withLock { $0 = State(receipts: receipts, hasChanged: true) }
+        let unselected: [Scope] = progress.scopes.keys.compactMap { Scope($0) }.filter {
+            let site: String? = if case .site(let name) = $0.audience { name } else { nil }
+            return !selection.selects($0.namespace, site: site)
+        }
+        var reported: ConnectorErasures = selection
+        reported.former = Set(unselected.map(\.namespace)).sorted()
+        monitor.setErasures(reported)
+    }
+
+    /// The target must have confirmed the update's events, except those given to `markRefused`.
+    func advance(by update: FeedProgressUpdate) {
+        state.withLock { state in
+            for (scope, entries) in update.scopes {
+                guard let receipt = entries[Self.entry] else { continue }
+                state.receipts[scope] = receipt
+                state.hasChanged = true
+            }
+        }
+    }
+
+    /// The caller must wait for this before the progress passes the event.
+    func markRefused(_ event: FeedEvent) async throws {
+        guard let key = refusalKey(of: event) else { return }
+        try await mesh.write([.put(key, Array(event.scope.utf8), type: "text/plain")])
+    }
+
+    func markDelivered(_ event: FeedEvent) async throws {
+        guard let key = refusalKey(of: event), try await mesh.value(key) != nil else { return }
+        try await mesh.write([.delete(key)])
+    }
+
+    private func refusalKey(of event: FeedEvent) -> String? {
+        guard event.type == .erasure, event.key == nil else { return nil }
+        return ConnectorErasures.refusalPrefix(connector: monitor.name) + "\(event.id)/\(bridge)"
+    }
+
+    /// Stores changed receipts until the task is cancelled.
+    func run() async {
+        var isFailing = false
+        while (try? await Task.sleep(for: Self.interval)) != nil {
+            guard state.withLock({ exchange(&$0.hasChanged, with: false) }) else { continue }
+            do {
+                try await store(state.withLock { $0.receipts })
+                isFailing = false
+            } catch {
+                state.withLock { $0.hasChanged = true }
+                if !isFailing, !Task.isCancelled {
+                    Log.warning(monitor.name, "cannot confirm erasures: \(describe(error))")
+                }
+                isFailing = true
+            }
+        }
+    }
+
+    private func store(_ receipts: [String: String]) async throws {
+        let prefix = ConnectorErasures.receiptPrefix(bridge: bridge, connector: monitor.name)
+        let stored: [String: String] = try await mesh.site.ask { [mesh] client in
+            var stored: [String: String] = [:]
+            try await client.forEachPage(of: mesh.namespace, prefix: prefix) { records in
+                for record in records {
+                    let scope = String(record.key.dropFirst(prefix.count))
+                    stored[scope] = String(decoding: record.body, as: UTF8.self)
+                }
+            }
+            return stored
+        }
+        var writes: [BatchWrite] = []
+        for scope in stored.keys where receipts[scope] == nil {
+            writes.append(.delete(prefix + scope))
+        }
+        for (scope, receipt) in receipts where stored[scope] != receipt {
+            writes.append(.put(prefix + scope, Array(receipt.utf8), type: "text/plain"))
+        }
+        try await mesh.write(writes)
+    }
+}

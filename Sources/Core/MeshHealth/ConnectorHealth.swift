@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshEngine
+internal import MeshMembership
+
+/// What the status record of a connector says, and for how long this server has seen it say so.
+package struct ConnectorFacts: Sendable {
+    /// A failure or a silence is an issue after this long.
+    static let patience = Duration.seconds(60)
+
+    /// `SITE/BRIDGE/CONNECTOR`.
+    package let name: String
+    /// The namespace that holds the record.
+    package let namespace: String
+    /// The problems that `meshctl bridge status` shows.
+    package var problems: [HealthIssue.Code] = []
+    package var silentFor = Duration.zero
+    package var failingFor = Duration.zero
+    package var deadLetters: Int = 0
+    /// The namespaces that a sink delivers.
+    package var delivered: [String] = []
+
+    package init(name: String, namespace: String) {
+        (self.name, self.namespace) = (name, namespace)
+    }
+
+    /// - Parameter isCurrent: whether a newer record would have reached this server.
+    func issues(isCurrent: Bool) -> [HealthIssue] {
+        problems.compactMap { code in
+            var issue = HealthIssue(code, name, with: [.namespace: .text(namespace)])
+            switch code {
+            case .connectorSilent:
+                guard isCurrent else { return nil }
+                issue.parameters[.seconds] = .seconds(silentFor)
+            case .connectorFailing:
+                guard failingFor >= Self.patience else { return nil }
+                issue.parameters[.seconds] = .seconds(failingFor)
+            case .connectorDeadLetters: issue.parameters[.count] = .count(deadLetters)
+            default: break
+            }
+            return issue
+        }
+    }
+}
+
+extension HealthFacts {
+    /// The issues of the connectors, by site. A site that is offline has none.
+    func connectorIssues(
+        where isIncluded: (ConnectorFacts) -> Bool = { _ in true }
+    ) -> [String: [HealthIssue]] {
+        guard !connectors.isEmpty else { return [:] }
+        var isCurrent: [String: Bool] = [own.standing.site: true]
+        for server in peers.lazy.map(\.standing)
+        where server.state == .alive && isCurrent[server.site] != true {
+            isCurrent[server.site] =
+                server.inStateFor ?? .zero >= ConnectorFacts.patience
+                && !server.troubles.contains(.unsent)
+        }
+        var issues: [String: [HealthIssue]] = [:]
+        for (site, all) in connectors {
+            guard let isCurrent = isCurrent[site] else { continue }
+            issues[site] = all.filter(isIncluded).flatMap { $0.issues(isCurrent: isCurrent) }
+        }
+        return issues
+    }
+}

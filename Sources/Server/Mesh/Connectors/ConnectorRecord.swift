@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import FoundationEssentials
+internal import MeshAPI
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// The status record of a connector.
+///
+/// A bridge may use any per-site register namespace. Outside the default one, a record counts only
+/// if its value repeats the names in its key.
+struct ConnectorRecord: Sendable {
+    private struct Names: Decodable {
+        let bridge: String
+        let connector: String
+    }
+
+    private struct Candidates: Sendable {
+        let namespaces: [String]
+    }
+
+    /// A further record of a scope counts as unreadable, and ends the list.
+    private static let countMax: Int = 256
+    /// A namespace whose first records are this many others belongs to an application.
+    private static let foreignMax: Int = 4
+
+    let bridge: String
+    let connector: String
+    var isSecondary: Bool = false
+    /// This is nil if the value is malformed.
+    var status: ConnectorStatus?
+
+    /// The namespaces that a bridge could use.
+    static func namespaces(in store: Store) throws -> [String] {
+        try store.cached(from: NamespacePolicy.scope) {
+            let policies: [KnownPolicy] = try store.policies.all().filter {
+                $0.isCurrent && $0.policy.audience == .site && $0.policy.merge == .register
+            }
+            return Candidates(namespaces: policies.map(\.namespace))
+        }.namespaces
+    }
+
+    /// Blocks on the disk.
+    static func all(in scope: Scope, of store: Store) throws -> [ConnectorRecord] {
+        let isDefault: Bool = scope.namespace == ConnectorKeys.defaultNamespace
+        func read(_ limit: Int) throws -> [ConnectorRecord] {
+            try store.list(
+                scope, prefix: Array(ConnectorKeys.statusPrefix.utf8), after: nil, limit: limit
+            ).compactMap { parse($0, isDefault: isDefault) }
+        }
+        if !isDefault, try read(foreignMax).isEmpty { return [] }
+        var records: [ConnectorRecord] = try read(countMax + 1)
+        if records.count > countMax { records[countMax].status = nil }
+        return records
+    }
+
+    private static func parse(_ state: KeyState, isDefault: Bool) -> ConnectorRecord? {
+        let key: String = state.key.description
+        let parts: [Substring] = key.split(separator: "/")
+        guard parts.count >= 3, Name.isValid(parts[1]), Name.isValid(parts[2]),
+            let version = state.versions.first(where: { $0.record.kind == .put })
+        else { return nil }
+        var record = ConnectorRecord(bridge: String(parts[1]), connector: String(parts[2]))
+        let keys = ConnectorKeys(bridge: record.bridge, connector: record.connector)
+        record.isSecondary = key == keys.secondaryStatus
+        guard record.isSecondary || key == keys.status else { return nil }
+        let body = Data(version.record.body)
+        if let status = try? MeshJSON.decode(ConnectorStatus.self, from: body),
+            status.keys.status == keys.status
+        {
+            record.status = status
+            return record
+        }
+        let names: Names? = try? MeshJSON.decode(Names.self, from: body)
+        let isNamed: Bool = names?.bridge == record.bridge && names?.connector == record.connector
+        return (isDefault || isNamed) && !record.isSecondary ? record : nil
+    }
+}

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshHealth
+internal import MeshStore
+internal import MeshTrust
+
+/// Keeps the facts about connectors recent, at a bounded cost for each step.
+///
+/// A step reads this server's own site, and then takes the other sites in turn.
+struct ConnectorScan: Sendable {
+    /// A step spends this long on the namespaces that bridges are known to use.
+    private static let knownBudget = Duration.milliseconds(40)
+    /// It searches the other namespaces for this long.
+    private static let searchBudget = Duration.milliseconds(2)
+
+    private var histories: [Scope: ConnectorHistory] = [:]
+    private var known: [Scope] = []
+    private var unsearched: [Scope] = []
+
+    /// The connectors by site. Those of a partitioned centre count for this partition.
+    func facts(at store: Store) -> [String: [ConnectorFacts]] {
+        var facts: [String: [ConnectorFacts]] = [:]
+        for (scope, history) in histories.sorted(by: { $0.key.namespace < $1.key.namespace }) {
+            guard let site = scope.siteName else { continue }
+            facts[site == store.appSite ? store.site : site, default: []] += history.facts
+        }
+        return facts
+    }
+
+    /// Blocks on the disk.
+    mutating func step(in store: Store, servers: [Certificate], clock: NodeClock) {
+        // A failing store has its own issues, which an error here would hide.
+        guard let namespaces = try? ConnectorRecord.namespaces(in: store) else { return }
+        let own: Certificate = store.fleet.certificate
+        for namespace in namespaces {
+            let scope = Scope(namespace: namespace, audience: .site(store.appSite))
+            read(scope, in: store, now: clock.uptime)
+        }
+        guard own.ticket.isCentral else { return }
+        func scopes(areUsed: Bool) -> [Scope] {
+            let used = Set(histories.keys.map(\.namespace) + [ConnectorKeys.defaultNamespace])
+            return namespaces.filter { used.contains($0) == areUsed }.flatMap { namespace in
+                Set(servers.map(\.ticket.appSite)).subtracting([store.appSite]).sorted()
+                    .map { Scope(namespace: namespace, audience: .site($0)) }
+            }
+        }
+        if known.isEmpty {
+            histories = histories.filter { namespaces.contains($0.key.namespace) }
+            known = scopes(areUsed: true)
+        }
+        if unsearched.isEmpty { unsearched = scopes(areUsed: false) }
+        for (queue, budget) in [(\Self.known, Self.knownBudget), (\.unsearched, Self.searchBudget)]
+        {
+            let end: Duration = clock.uptime + budget
+            while clock.uptime < end, let scope = self[keyPath: queue].popLast() {
+                read(scope, in: store, now: clock.uptime)
+            }
+        }
+    }
+
+    private mutating func read(_ scope: Scope, in store: Store, now: Duration) {
+        guard let site = scope.siteName, store.fleet.certificate.allows(.read, scope) else {
+            return histories[scope] = nil
+        }
+        // A scope that is being repaired keeps its last facts, and the repair has its own issue.
+        guard let records = try? ConnectorRecord.all(in: scope, of: store) else { return }
+        guard !records.isEmpty else { return histories[scope] = nil }
+        histories[scope, default: ConnectorHistory()].observe(
+            records, site: site, namespace: scope.namespace, now: now)
+    }
+}

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Finds the sinks whose targets may hold a scope, and reads their receipts. It serves one request.
+final class ErasureSinks {
+    struct Holder {
+        let name: String
+        fileprivate var confirmed: Set<String> = []
+        fileprivate var refused: Set<String> = []
+        fileprivate var stateOtherwise: ErasureHolders.State
+
+        var isCurrent: Bool { stateOtherwise != .former }
+
+        func state(of erasure: String) -> ErasureHolders.State {
+            if refused.contains(erasure) { return isCurrent ? .refused : .former }
+            return confirmed.contains(erasure) ? .done : stateOtherwise
+        }
+    }
+
+    private let store: Store
+    private var sinks: [Scope: [ConnectorRecord]] = [:]
+
+    init(_ store: Store) { self.store = store }
+
+    /// - Parameter isServed: whether a server of the site can still deliver the scope's erasures.
+    func holders(of scope: Scope, erasures: ErasureSet, at site: String, isServed: Bool) throws
+        -> [Holder]
+    {
+        var holders: [Holder] = []
+        // No sink delivers its own bridge's namespace.
+        for namespace in try ConnectorRecord.namespaces(in: store)
+        where namespace != scope.namespace {
+            let home = Scope(namespace: namespace, audience: .site(site))
+            for sink in try sinks(in: home) {
+                guard let waiting = Self.stateWithoutReceipt(of: sink.status, for: scope) else {
+                    continue
+                }
+                var holder = Holder(
+                    name: "\(site)/\(sink.bridge)/\(sink.connector)",
+                    stateOtherwise: isServed ? waiting : .former)
+                if var receipt = try receipt(of: sink, for: scope, in: home) {
+                    let unsent: Int = receipt.compare(with: erasures).count
+                    holder.confirmed = Set(erasures.ids.dropFirst(unsent))
+                }
+                // A bridge writes a refusal before the receipt, so it is read after it.
+                holder.refused = try refusals(of: sink, in: home)
+                holders.append(holder)
+            }
+        }
+        return holders
+    }
+
+    /// Returns nil if the sink has never delivered the scope.
+    private static func stateWithoutReceipt(
+        of status: ConnectorStatus?, for scope: Scope
+    ) -> ErasureHolders.State? {
+        guard let status else { return .unknown }
+        guard let selection = status.erasures else {
+            return status.instance == nil ? .tooOld : .pending
+        }
+        if selection.selects(scope.namespace, site: scope.siteName) { return .pending }
+        return selection.former.contains(scope.namespace) ? .former : nil
+    }
+
+    /// A standby is left out if another bridge answers for its target.
+    private func sinks(in home: Scope) throws -> [ConnectorRecord] {
+        if let known = sinks[home] { return known }
+        let all: [ConnectorRecord] = try ConnectorRecord.all(in: home, of: store)
+            .filter { !$0.isSecondary && $0.status?.direction != .source }
+        let active = Set(all.filter { $0.status?.state != .standby }.map(\.connector))
+        let found = all.filter { $0.status?.state != .standby || !active.contains($0.connector) }
+        sinks[home] = found
+        return found
+    }
+
+    private func receipt(of sink: ConnectorRecord, for scope: Scope, in home: Scope) throws
+        -> ErasureProgress?
+    {
+        let prefix = ConnectorErasures.receiptPrefix(bridge: sink.bridge, connector: sink.connector)
+        return try store.get(RecordKey(prefix + scope.description), in: home)?.versions.first
+            .flatMap { ErasureProgress(String(decoding: $0.record.body, as: UTF8.self)) }
+    }
+
+    private func refusals(of sink: ConnectorRecord, in home: Scope) throws -> Set<String> {
+        let prefix: String = ConnectorErasures.refusalPrefix(connector: sink.connector)
+        let states = try store.list(home, prefix: Array(prefix.utf8), after: nil, limit: .max)
+        return Set(
+            states.map { String($0.key.description.dropFirst(prefix.count).prefix { $0 != "/" }) })
+    }
+}
