@@ -15,21 +15,30 @@ func makeSink(_ settings: SinkSettings, identity: BridgeIdentity) -> any Sink {
         NATSSink(target, subject: subject, owner: owner, encoder: encoder)
     case .rabbitmq(let target, let key):
         RabbitMQSink(target, routingKey: key, client: client, encoder: encoder)
-    case .mqtt(let broker, let topic, let retains):
-        MQTTSink(broker, topic: topic, retains: retains, clientID: client, encoder: encoder)
+    case .mqtt(let target, let publishing):
+        MQTTSink(
+            MQTTClient(target, defaultID: client), settings: publishing,
+            namespaceCount: settings.filter.namespaces.count, encoder: encoder)
     case .kafka(let target, let topic):
         KafkaSink(target, topic: topic, namespaces: settings.filter.namespaces, encoder: encoder)
     }
 }
 
-func makeSource(_ settings: SourceSettings, identity: BridgeIdentity) -> any Source {
+func makeSource(
+    _ settings: SourceSettings, identity: BridgeIdentity, mesh: MeshSession?, monitor: Monitor?
+) -> any Source {
     let client = identity.clientName(of: settings.name)
+    let record = SessionRecord(mesh: mesh, bridge: identity.bridge, connector: settings.name)
     return switch settings.target {
+    case .postgres(let target):
+        PostgresSource(target, source: settings, identity: identity, mesh: mesh, monitor: monitor)
     case .nats(let target, let subject, let consumer):
-        NATSSource(target, subject: subject, consumer: consumer ?? client)
+        NATSSource(target, subject: subject, consumer: consumer ?? client, record: record)
     case .rabbitmq(let target, let queue): RabbitMQSource(target, queue: queue, client: client)
-    case .mqtt(let broker, let topics, let id):
-        MQTTSource(broker, topics: topics, clientID: id ?? client)
+    case .mqtt(let target, let subscription):
+        MQTTSource(
+            MQTTClient(target, defaultID: client), subscription: subscription, record: record,
+            monitor: monitor)
     case .kafka(let target, let topics, let group):
         KafkaSource(target, topics: topics, group: group ?? client)
     }

@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct MQTTTests {
     @Test func `a publication has the layout of the specification`() {
-        let packet = MQTTRequest.publish([7], topic: "a", id: 258, contentType: "t", retains: false)
+        let packet = MQTTRequest(.v5).publish([7], topic: "a", id: 258, contentType: "t", retains: false)
         #expect(packet == [0x32, 11, 0, 1, 0x61, 1, 2, 4, 0x03, 0, 1, 0x74, 7])
     }
 
@@ -13,12 +13,12 @@ import Testing
     func `packets are decoded however the stream is split`(size: Int) throws {
         let body = [UInt8](repeating: 9, count: 300)
         let stream =
-            MQTTRequest.publish(body, topic: "a/b", id: 5, contentType: "t", retains: true)
+            MQTTRequest(.v5).publish(body, topic: "a/b", id: 5, contentType: "t", retains: true)
             + [0xD0, 0, 0x40, 3, 0, 6, 0x87]
-        var decoder = MQTTDecoder()
+        var decoder = MQTTDecoder(.v5)
         let packets = try stream.chunks(of: size).flatMap { try decoder.decode(Array($0)) }
         try #require(packets.count == 3)
-        guard case .message(let message, id: 5) = packets[0], case .pong = packets[1],
+        guard case .message(let message, id: 5, isRetained: true) = packets[0], case .pong = packets[1],
             case .published(id: 6, let reason) = packets[2]
         else {
             Issue.record("\(packets)")
@@ -34,7 +34,27 @@ import Testing
             [0x30, 5, 0, 1, 0x61, 1, 0x7F], [0x20, 1, 0], [0x10, 0],
         ] as [[UInt8]])
     func `a malformed packet is an error`(bytes: [UInt8]) {
-        var decoder = MQTTDecoder()
+        var decoder = MQTTDecoder(.v5)
         #expect(throws: BridgeError.self) { try decoder.decode(bytes) }
+    }
+
+    @Test func `version 3 has no properties`() {
+        let requests = MQTTRequest(.v311)
+        #expect(requests.clear(topic: "a", id: 1) == [0x33, 5, 0, 1, 0x61, 0, 1])
+        #expect(requests.subscribe(to: ["a"], id: 1) == [0x82, 6, 0, 1, 0, 1, 0x61, 1])
+    }
+
+    @Test(arguments: [(1, false, true), (1, true, false), (20, false, false)])
+    func `only frequent drops without an outage mean another client`(
+        seconds: Int, hasOutages: Bool, yields: Bool
+    ) {
+        var contention = MQTTContention()
+        for drop in 1...3 {
+            contention.recordDrop(reason: nil, at: .seconds(drop * seconds))
+            if hasOutages { contention.recordOutage() }
+        }
+        let end = Duration.seconds(3 * seconds)
+        #expect(contention.isYielding(at: end) == yields)
+        #expect(!contention.isYielding(at: end + .seconds(30)))
     }
 }

@@ -6,7 +6,7 @@ package enum SinkTarget: Sendable {
     case webhook(WebhookSettings)
     case nats(NATSSettings, subject: Route)
     case rabbitmq(RabbitMQSettings, routingKey: Route)
-    case mqtt(Broker, topic: Route, retains: Bool)
+    case mqtt(MQTTSettings, MQTTPublishing)
     case kafka(KafkaSettings, topic: Route)
 
     init(_ section: inout Section, type: String) throws {
@@ -24,8 +24,7 @@ package enum SinkTarget: Sendable {
             self = .rabbitmq(try RabbitMQSettings(&section, isSink: true), routingKey: key)
         case "mqtt":
             let topic = try route("topic", .slashed, default: "holdfast/{namespace}/{site}/{key}")
-            let broker = try Broker(&section, schemes: .mqtt)
-            self = .mqtt(broker, topic: topic, retains: try section.flag("retain"))
+            self = .mqtt(try MQTTSettings(&section), try MQTTPublishing(&section, topic: topic))
         case "kafka":
             let topic = try route("topic", .kafka, default: "holdfast.{namespace}")
             self = .kafka(try KafkaSettings(&section, isSink: true), topic: topic)
@@ -40,7 +39,7 @@ package enum SinkTarget: Sendable {
         case .postgres, .webhook: nil
         case .nats(let settings, _): settings.broker
         case .rabbitmq(let settings, _): settings.broker
-        case .mqtt(let broker, _, _): broker
+        case .mqtt(let settings, _): settings.broker
         case .kafka(let settings, _): settings.broker
         }
     }
@@ -48,9 +47,10 @@ package enum SinkTarget: Sendable {
 
 /// Where a source receives. The last value names its position at the broker; nil derives a name.
 package enum SourceTarget: Sendable {
+    case postgres(PostgresSourceSettings)
     case nats(NATSSettings, subject: String?, consumer: String?)
     case rabbitmq(RabbitMQSettings, queue: String)
-    case mqtt(Broker, topics: [String], clientID: String?)
+    case mqtt(MQTTSettings, MQTTSubscription)
     case kafka(KafkaSettings, topics: [String], group: String?)
 
     init(_ section: inout Section, type: String) throws {
@@ -64,22 +64,24 @@ package enum SourceTarget: Sendable {
             guard let queue = settings.queue else { throw section.failure("queue", "is required") }
             self = .rabbitmq(settings, queue: queue)
         case "mqtt":
-            self = .mqtt(
-                try Broker(&section, schemes: .mqtt), topics: try section.requiredList("topic"),
-                clientID: try section.text("client_id"))
+            let settings = try MQTTSettings(&section)
+            self = .mqtt(settings, try MQTTSubscription(&section, version: settings.version))
         case "kafka":
             self = .kafka(
                 try KafkaSettings(&section), topics: try section.requiredList("topic"),
                 group: try section.text("group"))
-        default: throw section.failure("type", "must be one of nats, rabbitmq, mqtt, kafka")
+        case "postgres": self = .postgres(try PostgresSourceSettings(&section))
+        default:
+            throw section.failure("type", "must be one of postgres, nats, rabbitmq, mqtt, kafka")
         }
     }
 
-    var broker: Broker {
+    var broker: Broker? {
         switch self {
+        case .postgres: nil
         case .nats(let settings, _, _): settings.broker
         case .rabbitmq(let settings, _): settings.broker
-        case .mqtt(let broker, _, _): broker
+        case .mqtt(let settings, _): settings.broker
         case .kafka(let settings, _, _): settings.broker
         }
     }

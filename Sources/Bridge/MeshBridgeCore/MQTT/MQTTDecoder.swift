@@ -8,13 +8,14 @@ package struct MQTTDecoder: Sendable {
     /// Leaves room for the topic and the properties.
     private static let keptBytesMax = Message.bodyBytesMax + (256 << 10)
 
+    private let version: MQTTVersion
     private var header: [UInt8] = []
     /// The bytes of the current packet that are still to come; nil within its header.
     private var remaining: Int?
     private var kept: [UInt8] = []
     private var omitted = 0
 
-    package init() {}
+    package init(_ version: MQTTVersion) { self.version = version }
 
     /// Returns the packets that these bytes complete.
     package mutating func decode(_ bytes: [UInt8]) throws(BridgeError) -> [MQTTPacket] {
@@ -36,8 +37,9 @@ package struct MQTTDecoder: Sendable {
             rest = rest.dropFirst(taken.count)
             remaining = wanted - taken.count
             guard remaining == 0 else { return packets }
-            packets.append(try MQTTPacket(type: header[0], bytes: kept, omitted: omitted))
-            self = MQTTDecoder()
+            packets.append(
+                try MQTTPacket(type: header[0], bytes: kept, omitted: omitted, version: version))
+            self = MQTTDecoder(version)
         }
     }
 }
@@ -83,7 +85,8 @@ struct MQTTReader {
         String(decoding: try take(try integer(bytes: 2)), as: UTF8.self)
     }
 
-    mutating func properties() throws(BridgeError) -> MQTTProperties {
+    mutating func properties(_ version: MQTTVersion) throws(BridgeError) -> MQTTProperties {
+        guard version == .v5 else { return MQTTProperties() }
         var reader = MQTTReader(rest: try take(try variableInteger()))
         var found = MQTTProperties()
         while !reader.rest.isEmpty {

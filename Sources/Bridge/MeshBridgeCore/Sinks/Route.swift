@@ -46,11 +46,60 @@ package struct Route: Sendable {
 
     /// The event's destination. A variable that the event lacks becomes `_`.
     package func destination(of event: FeedEvent) -> String {
+        render(event, key: Self.escape(event.key ?? "_", syntax: syntax))
+    }
+
+    /// Whether no other record of a sink with so many namespaces has the event's destination.
+    package func identifiesRecord(of event: FeedEvent, namespaces: Int) -> Bool {
+        let separator: Character = syntax == .slashed ? "/" : "."
+        let levels = template.render { _ in "\0" }.split(separator: separator)
+        let variables = template.variables
+        return variables.contains(.key) && (namespaces == 1 || variables.contains(.namespace))
+            && (event.site == nil || variables.contains(.site))
+            && levels.allSatisfy { level in level.count { $0 == "\0" } <= 1 }
+    }
+
+    /// An MQTT or NATS filter for the event's key or, without one, for all keys of its scope.
+    package func filter(for event: FeedEvent) -> String {
+        guard event.key == nil else { return destination(of: event) }
+        let text = render(event, key: "\0")
+        guard syntax == .slashed else {
+            return text.split(separator: ".").map { $0.utf8.contains(0) ? "*" : $0 }
+                .joined(separator: ".")
+        }
+        let levels = text.split(separator: "/", omittingEmptySubsequences: false)
+        let fixed = levels.prefix { !$0.utf8.contains(0) }
+        return fixed.count == levels.count ? text : (fixed + ["#"]).joined(separator: "/")
+    }
+
+    /// The key that has this destination in the event's scope, if there is exactly one.
+    package func key(in destination: String, scopeOf event: FeedEvent) -> String? {
+        let fixed = render(event, key: "\0").utf8.split(
+            separator: 0, omittingEmptySubsequences: false)
+        let keyBytes = destination.utf8.count - fixed.joined().count
+        guard fixed.count > 1, keyBytes > 0 else { return nil }
+        var rest = destination.utf8.dropFirst(fixed[0].count).prefix(keyBytes / (fixed.count - 1))
+        var bytes: [UInt8] = []
+        while let byte = rest.popFirst() {
+            guard byte == UInt8(ascii: "%") else {
+                bytes.append(byte)
+                continue
+            }
+            guard let escaped = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16)
+            else { return nil }
+            bytes.append(escaped)
+            rest = rest.dropFirst(2)
+        }
+        let key = String(decoding: bytes, as: UTF8.self)
+        return render(event, key: Self.escape(key, syntax: syntax)) == destination ? key : nil
+    }
+
+    private func render(_ event: FeedEvent, key: @autoclosure () -> String) -> String {
         template.render { variable in
             switch variable {
             case .namespace: event.namespace
             case .site: Self.escape(event.site ?? "_", syntax: syntax)
-            case .key: Self.escape(event.key ?? "_", syntax: syntax)
+            case .key: key()
             }
         }
     }

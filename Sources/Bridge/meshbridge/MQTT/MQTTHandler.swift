@@ -3,6 +3,15 @@
 import MeshBridgeCore
 import NIOCore
 
+/// The broker has ended the connection.
+struct MQTTDisconnection: Error, CustomStringConvertible {
+    let reason: MQTTReason?
+
+    var description: String {
+        reason.map { "MQTT: disconnected: \($0)" } ?? "MQTT: the connection was closed"
+    }
+}
+
 /// Queues the packets of a connection until they are taken, and keeps the connection alive.
 final class MQTTHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
@@ -12,17 +21,20 @@ final class MQTTHandler: ChannelDuplexHandler {
     private static let queuedBytesMax = 256 << 10
 
     private let keepAliveSeconds: Int
-    private var decoder = MQTTDecoder()
+    private var decoder: MQTTDecoder
     private var queue: [MQTTPacket] = []
     private var queuedBytes = 0
     private var isReadPending = false
-    private var failure: BridgeError?
+    private(set) var failure: (any Error)?
     private var waiter: (promise: EventLoopPromise<[MQTTPacket]>, count: Int)?
     private var waitTimer: Scheduled<Void>?
     private var pinger: RepeatedTask?
     private var silentIntervals = 0
 
-    init(keepAliveSeconds: Int) { self.keepAliveSeconds = keepAliveSeconds }
+    init(_ version: MQTTVersion, keepAliveSeconds: Int) {
+        decoder = MQTTDecoder(version)
+        self.keepAliveSeconds = keepAliveSeconds
+    }
 
     /// Takes queued packets. A failure is reported after the packets that preceded it.
     func take(atMost count: Int, from channel: any Channel, within timeout: TimeAmount)
@@ -60,9 +72,10 @@ final class MQTTHandler: ChannelDuplexHandler {
         do {
             for packet in try decoder.decode(bytes) {
                 switch packet {
-                case .pong: continue
-                case .disconnected(let reason): return fail("disconnected: \(reason)", context)
-                case .connected(_, let limits): startPinging(limits.keepAliveSeconds, context)
+                case .pong, .unsubscribed: continue
+                case .disconnected(let reason):
+                    return end(MQTTDisconnection(reason: reason), context)
+                case .connected(_, let limits, _): startPinging(limits.keepAliveSeconds, context)
                 case .message, .published, .subscribed: break
                 }
                 queue.append(packet)
@@ -72,7 +85,7 @@ final class MQTTHandler: ChannelDuplexHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        fail("the connection was closed", context)
+        end(MQTTDisconnection(reason: nil), context)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -100,7 +113,11 @@ final class MQTTHandler: ChannelDuplexHandler {
     }
 
     private func fail(_ reason: String, _ context: ChannelHandlerContext) {
-        failure = failure ?? BridgeError("MQTT: \(reason)")
+        end(BridgeError("MQTT: \(reason)"), context)
+    }
+
+    private func end(_ error: any Error, _ context: ChannelHandlerContext) {
+        failure = failure ?? error
         pinger.take()?.cancel()
         serveWaiter()
         context.close(promise: nil)

@@ -4,70 +4,113 @@ import MeshBridgeCore
 import MeshClient
 import NIOCore
 
-/// Publishes at QoS 1, with as many messages in flight as the broker allows.
+/// Publishes events, and clears the retained messages of erased records.
 actor MQTTSink: Sink {
-    private static let inFlightMax = 256
-
-    private let broker: Broker
-    private let topic: Route
-    private let retains: Bool
-    private let clientID: String
+    private let client: MQTTClient
+    private let settings: MQTTPublishing
+    private let namespaceCount: Int
     private let encoder: CloudEventEncoder
+    private let publisher: MQTTPublisher
     private var connection: MQTTConnection?
-    private var attempts = 0
 
     init(
-        _ broker: Broker, topic: Route, retains: Bool, clientID: String, encoder: CloudEventEncoder
+        _ client: MQTTClient, settings: MQTTPublishing, namespaceCount: Int,
+        encoder: CloudEventEncoder
     ) {
-        self.broker = broker
-        self.topic = topic
-        self.retains = retains
-        self.clientID = clientID
+        self.client = client
+        self.settings = settings
+        self.namespaceCount = namespaceCount
         self.encoder = encoder
+        publisher = MQTTPublisher(settings)
     }
 
-    func check() async throws { try await MQTTConnection.check(broker) }
-    func keepAlive() async throws { _ = try await connection.orClosed().packets(within: .zero) }
-    func close() { connection.take()?.close() }
+    var window: SendWindow { settings.window }
+
+    func check() async throws {
+        let connection = try await MQTTConnection.forCheck(client.settings)
+        defer { connection.close() }
+        try requireSupport(connection.limits)
+    }
 
     func open() async throws {
-        defer { attempts += 1 }
-        connection = try await MQTTConnection(
-            broker, attempt: attempts, clientID: clientID, receiveMaximum: nil)
+        connection = try await client.connect(session: nil)
+        try requireSupport(connection.orClosed().limits)
     }
 
-    func write(_ deliveries: [Delivery]) async throws -> [Rejection] {
+    func keepAlive() async throws {
         let connection = try connection.orClosed()
-        let window = min(connection.limits.receiveMaximum, Self.inFlightMax)
-        var (unsent, rejections) = (deliveries[...], [Rejection]())
-        var freeIDs = Array(1...UInt16(window))
-        var inFlight: [UInt16: Delivery] = [:]
-        while true {
-            var bytes: [UInt8] = []
-            while let id = freeIDs.last, let delivery = unsent.popFirst() {
-                let packet = MQTTRequest.publish(
-                    encoder.encode(delivery), topic: topic.destination(of: delivery.event), id: id,
-                    contentType: CloudEventEncoder.contentType,
-                    retains: retains && delivery.event.type == .change)
-                guard packet.count <= connection.limits.packetBytesMax else {
-                    let reason = "MQTT: \(packet.count) bytes exceed the broker's packet size limit"
-                    rejections.append(Rejection(delivery, reason: reason))
-                    continue
-                }
-                inFlight[freeIDs.removeLast()] = delivery
-                bytes += packet
-            }
-            if inFlight.isEmpty { return rejections }
-            connection.send(bytes)
-            let packets = try await connection.packets(within: .seconds(30))
-            if packets.isEmpty { throw BridgeError("MQTT: timed out waiting for the broker") }
-            for case .published(let id, let reason) in packets {
-                guard let delivery = inFlight.removeValue(forKey: id) else { continue }
-                freeIDs.append(id)
-                guard reason.isError else { continue }
-                guard reason.refusesMessage else { throw BridgeError("MQTT: \(reason)") }
-                rejections.append(Rejection(delivery, reason: "MQTT: \(reason)"))
-            }
+        _ = try await client.watching { try await connection.acknowledgedPackets(within: .zero) }
+    }
+
+    func close() { connection.take()?.close() }
+
+    private func requireSupport(_ limits: MQTTLimits) throws {
+        if settings.retains, !limits.supportsRetain {
+            throw BridgeError("MQTT: the broker has no retained messages; remove 'retain'")
         }
+    }
+
+    func send(_ deliveries: [Delivery], report: inout SendReport) async throws {
+        let connection = try connection.orClosed()
+        for run in deliveries.runsBetweenErasures(countMax: .max) {
+            let first = run[run.startIndex]
+            if settings.retains, first.event.type == .erasure {
+                report.outcomes[run.startIndex] = try await erase(first, on: connection)
+            } else {
+                try await publisher.publish(
+                    run.map(publication), on: connection, outcomes: &report.outcomes[run.indices])
+            }
+            guard report.outcomes[run.indices].allSatisfy({ $0 == .confirmed }) else { return }
+        }
+    }
+
+    private func publication(of delivery: Delivery) -> MQTTPublisher.Publication {
+        .event(
+            encoder.encode(delivery), topic: settings.topic.destination(of: delivery.event),
+            retains: settings.retains && delivery.event.type == .change)
+    }
+
+    private func erase(_ delivery: Delivery, on connection: MQTTConnection) async throws
+        -> DeliveryOutcome?
+    {
+        let (event, route) = (delivery.event, settings.topic)
+        if event.key != nil, route.identifiesRecord(of: event, namespaces: namespaceCount) {
+            return try await publish(
+                [publication(of: delivery), .clearing(topic: route.destination(of: event))],
+                on: connection)
+        }
+        guard let erasure = PublishedErasure(delivery, encoder: encoder) else {
+            return try await publish([publication(of: delivery)], on: connection)
+        }
+        let packet: [UInt8]
+        do {
+            packet = try publisher.packet(for: publication(of: delivery), id: 1, on: connection)
+        } catch {
+            return .refused(error.description)
+        }
+        let (filter, id) = (route.filter(for: event), UInt16(MQTTPublisher.inFlightMax + 1))
+        connection.send(connection.requests.subscribe(to: [filter], id: id) + packet)
+        var search = RetainedSearch(erasure, event: encoder.encode(delivery))
+        var progressAt = ContinuousClock.now
+        while .now < progressAt + search.timeout {
+            try Task.checkCancellation()
+            for packet in try await connection.acknowledgedPackets(within: .milliseconds(100))
+            where search.add(packet) { progressAt = .now }
+        }
+        guard let outcome = search.outcome else {
+            throw BridgeError("MQTT: timed out waiting for the broker")
+        }
+        connection.send(connection.requests.unsubscribe(from: filter, id: id + 1))
+        let cleared = try await publish(search.topics.map { .clearing(topic: $0) }, on: connection)
+        return cleared == .confirmed ? outcome : cleared
+    }
+
+    /// Returns the first outcome that is not a confirmation, if there is one.
+    private func publish(_ publications: [MQTTPublisher.Publication], on connection: MQTTConnection)
+        async throws -> DeliveryOutcome?
+    {
+        var outcomes = SendReport(count: publications.count).outcomes[...]
+        try await publisher.publish(publications, on: connection, outcomes: &outcomes)
+        return outcomes.first { $0 != .confirmed } ?? .some(.confirmed)
     }
 }

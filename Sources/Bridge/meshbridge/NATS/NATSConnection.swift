@@ -12,32 +12,27 @@ final class NATSConnection {
         let body: [UInt8]
     }
 
-    enum Outcome {
-        case stored(sequence: UInt64)
-        case failed(code: UInt32, reason: String)
-    }
-
-    struct Stream {
-        let first: UInt64
-        let last: UInt64
-        let replicas: Int64
-    }
-
-    private struct Acknowledgement: Decodable {
+    /// The members that the responses of JetStream share.
+    struct Response: Decodable {
         struct Failure: Decodable {
             let err_code: UInt32?
             let description: String?
         }
 
         let seq: UInt64?
+        let duplicate: Bool?
         let error: Failure?
     }
+
+    /// The server lacks a permission for the request, or forbids it for the stream.
+    struct Denial: Error, CustomStringConvertible { let description: String }
 
     static let timeoutMs: Int64 = 10_000
 
     private(set) var handle: OpaquePointer?
     private(set) var jetStream: OpaquePointer?
     private var replies: OpaquePointer?
+    private var pings: OpaquePointer?
     private let inbox = "_INBOX." + UUID().uuidString
 
     init(_ settings: NATSSettings) throws {
@@ -51,6 +46,7 @@ final class NATSConnection {
     }
 
     deinit {
+        natsSubscription_Destroy(pings)
         natsSubscription_Destroy(replies)
         jsCtx_Destroy(jetStream)
         natsConnection_Destroy(handle)
@@ -64,6 +60,8 @@ final class NATSConnection {
         }
         try check(natsOptions_SetName(options, "meshbridge"))
         try check(natsOptions_SetAllowReconnect(options, false))
+        // The default handler prints errors, which `requirePermitted` reports instead.
+        try check(natsOptions_SetErrorHandler(options, { _, _, _, _ in }, nil))
         try check(natsOptions_SetTimeout(options, timeoutMs))
         try check(natsOptions_SetWriteDeadline(options, timeoutMs))
         try check(natsOptions_SetPingInterval(options, timeoutMs))
@@ -99,64 +97,72 @@ final class NATSConnection {
         if natsConnection_IsClosed(handle) { throw BridgeError("NATS: the connection was closed") }
     }
 
-    /// Nil if the stream does not exist.
-    func stream(_ name: String) throws -> Stream? {
-        var info: UnsafeMutablePointer<jsStreamInfo>?
-        let status = js_GetStreamInfo(&info, jetStream, name, nil, nil)
-        defer { jsStreamInfo_Destroy(info) }
-        if status == NATS_NOT_FOUND { return nil }
-        if status == NATS_NO_RESPONDERS { throw BridgeError("NATS: JetStream is not enabled") }
+    /// Like the static `check`. A request without permission gets no response, and so times out.
+    func check(_ status: natsStatus) throws {
+        if status == NATS_TIMEOUT { try requirePermitted() }
         try Self.check(status)
-        return info.map {
-            Stream(
-                first: $0.pointee.State.FirstSeq, last: $0.pointee.State.LastSeq,
-                replicas: $0.pointee.Config.pointee.Replicas)
-        }
     }
 
-    /// Returns a stream, after creating it on disk if it is missing and a subject is given.
-    func ensureStream(_ name: String, subject: String?, replicas: Int64 = 1) throws -> Stream {
-        if let stream = try stream(name) { return stream }
-        guard let subject else { throw BridgeError("NATS: the stream \(name) does not exist") }
-        try Arena.with { arena in
-            var config = jsStreamConfig()
-            jsStreamConfig_Init(&config)
-            (config.Name, config.Replicas, config.SubjectsLen) = (arena.string(name), replicas, 1)
-            var subjects = arena.string(subject)
-            try withUnsafeMutablePointer(to: &subjects) { subjects in
-                config.Subjects = subjects
-                try Self.check(js_AddStream(nil, jetStream, &config, nil, nil))
+    /// Throws if the server has denied a publication or subscription that contains `subject`.
+    func requirePermitted(_ subject: String = "") throws(Denial) {
+        var text: UnsafePointer<CChar>?
+        guard natsConnection_GetLastError(handle, &text) == NATS_NOT_PERMITTED,
+            let reason = String(nullable: text), subject.isEmpty || reason.contains(subject)
+        else { return }
+        throw Denial(description: "NATS: \(reason)")
+    }
+
+    /// Tests the permission for a subject of JetStream, with a message that it always rejects.
+    func probe(_ subject: String) throws {
+        let invalid = Publication(
+            subject: subject, headers: [("Nats-Expected-Stream", ".")], body: Array("{".utf8))
+        try check(send(invalid, reply: inbox + ".probe.unread"))
+        try Self.check(natsConnection_FlushTimeout(handle, Self.timeoutMs))
+        try requirePermitted(subject)
+    }
+
+    /// Calls the JetStream API where libnats has no function.
+    func request<Value: Decodable>(_ operation: String, _ body: some Encodable) throws -> Value {
+        let text = String(decoding: try JSONEncoder().encode(body), as: UTF8.self)
+        var reply: OpaquePointer?
+        defer { natsMsg_Destroy(reply) }
+        try Self.check(
+            natsConnection_RequestString(
+                &reply, handle, "$JS.API." + operation, text, Self.timeoutMs))
+        return try JSONDecoder().decode(Value.self, from: Data(natsBody(of: reply)))
+    }
+
+    /// Returns a subject on which a thread of libnats responds for as long as the connection lives.
+    func servePings() throws -> String {
+        let subject = inbox + ".holder.ping"
+        let respond: natsMsgHandler = { connection, _, message, _ in
+            if let reply = natsMsg_GetReply(message) {
+                natsConnection_Publish(connection, reply, nil, 0)
             }
+            natsMsg_Destroy(message)
         }
-        return Stream(first: 0, last: 0, replicas: replicas)
+        try check(natsConnection_Subscribe(&pings, handle, subject, respond, nil))
+        return subject
     }
 
-    /// Removes the messages before a sequence number.
-    func purge(_ stream: String, before sequence: UInt64) throws {
-        guard sequence > 1 else { return }
-        var options = jsOptions()
-        jsOptions_Init(&options)
-        options.Stream.Purge.Sequence = sequence
-        try Self.check(js_PurgeStream(jetStream, stream, &options, nil))
-    }
-
-    /// Nil if the message was removed.
-    func message(_ sequence: UInt64, of stream: String) throws -> Message? {
-        var message: OpaquePointer?
-        let status = js_GetMsg(&message, jetStream, stream, sequence, nil, nil)
-        defer { natsMsg_Destroy(message) }
-        if status == NATS_NOT_FOUND { return nil }
-        try Self.check(status)
-        return Message(nats: message)
+    /// Whether another connection responds on the subject from its `servePings`.
+    func ping(_ subject: String, timeoutMs: Int64) throws -> Bool {
+        guard subject.hasPrefix("_INBOX."), subject.hasSuffix(".holder.ping") else { return false }
+        var reply: OpaquePointer?
+        defer { natsMsg_Destroy(reply) }
+        let status = natsConnection_Request(&reply, handle, subject, nil, 0, timeoutMs)
+        if status == NATS_NO_RESPONDERS || status == NATS_TIMEOUT { return false }
+        try check(status)
+        return true
     }
 
     /// Sends all messages without waiting, and then collects JetStream's acknowledgements.
-    func publish(_ publications: some Sequence<Publication>) throws -> [Outcome] {
-        var outcomes: [Outcome?] = []
+    func publish(_ publications: some Sequence<Publication>) throws -> [StreamResponse] {
+        var outcomes: [StreamResponse?] = []
         for publication in publications {
             let status = try send(publication, reply: "\(inbox).\(outcomes.count)")
-            let tooLarge = Outcome.failed(
-                code: JSStreamMessageExceedsMaximumErr.rawValue,
+            let tooLarge = StreamResponse.failed(
+                code: StreamResponse.tooLarge,
                 reason: "NATS: the message exceeds the server's max_payload")
             if status != NATS_MAX_PAYLOAD { try Self.check(status) }
             outcomes.append(status == NATS_OK ? nil : tooLarge)
@@ -170,18 +176,21 @@ final class NATSConnection {
             if status == NATS_NO_RESPONDERS {
                 throw BridgeError("NATS: no stream has this subject")
             }
-            try Self.check(status)
+            try check(status)
             let subject = String(cString: natsMsg_GetSubject(reply))
             guard let index = Int(Substring(subject.utf8.dropFirst(inbox.utf8.count + 1))),
                 outcomes.indices.contains(index), outcomes[index] == nil,
                 let ack = try? decoder.decode(
-                    Acknowledgement.self, from: Data(natsBody(of: reply))),
+                    Response.self, from: Data(natsBody(of: reply))),
                 ack.error != nil || ack.seq != nil
             else { continue }
+            let sequence = ack.seq ?? 0
             outcomes[index] =
                 ack.error.map {
                     .failed(code: $0.err_code ?? 0, reason: "NATS: \($0.description ?? "error")")
-                } ?? .stored(sequence: ack.seq ?? 0)
+                }
+                ?? (ack.duplicate == true
+                    ? .duplicate(sequence: sequence) : .stored(sequence: sequence))
             missing -= 1
         }
         return outcomes.compactMap(\.self)

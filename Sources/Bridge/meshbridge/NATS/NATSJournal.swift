@@ -5,40 +5,78 @@ import MeshBridgeCore
 import MeshClient
 
 /// A sink's progress journal, in a small stream beside the stream of its events.
+///
+/// The journal is also the sink's lock. Every entry expects the previous one's sequence number, and
+/// names a subject on which its writer responds while it is connected.
 struct NATSJournal {
-    private let connection: NATSConnection
-    private let stream: String
-    private let subject: String
+    /// A holder that is connected but silent for this long loses the journal.
+    private static let takeoverMs: Int64 = 3000
+    private static let holderHeader = "meshbridge-holder"
+    private static let takenOver = BridgeError("NATS: another bridge is running this sink")
+
+    private let stream: NATSStream
+    private let holder: String
+    private var heldAt = ContinuousClock.now
     private let first: UInt64
     private var last: UInt64
     private var writer = JournalWriter(minimumBytes: 64 << 10)
     /// Where the last snapshot begins.
     private var snapshotStart: UInt64?
 
-    init(_ connection: NATSConnection, eventStream: String, owner: String, replicas: Int64) throws {
-        self.connection = connection
-        stream = "meshbridge-progress-" + Fingerprint.of([eventStream, owner]).prefix(16)
-        subject = "_meshbridge." + stream
-        let state = try connection.ensureStream(stream, subject: subject, replicas: replicas)
+    /// - Throws: `Standby` while the writer of the last entry is alive.
+    init(_ stream: NATSStream, replicas: Int64) throws {
+        self.stream = stream
+        let state = try stream.ensure(Self.blueprint(of: stream, replicas: replicas))
         (first, last) = (max(1, state.first), state.last)
+        if let other = try stream.entry(last)?.message.headers[Self.holderHeader],
+            try stream.connection.ping(other, timeoutMs: Self.takeoverMs)
+        {
+            throw Standby()
+        }
+        holder = try stream.connection.servePings()
+    }
+
+    static func stream(beside events: NATSStream, owner: String) -> NATSStream {
+        let name = "meshbridge-progress-" + Fingerprint.of([events.name, owner]).prefix(16)
+        return NATSStream(connection: events.connection, name: name)
+    }
+
+    static func subject(of stream: NATSStream) -> String { "_meshbridge." + stream.name }
+
+    static func blueprint(of stream: NATSStream, replicas: Int64) -> NATSStream.Blueprint {
+        .init(subject: subject(of: stream), replicas: replicas, fallbackBytesMax: 32 << 20)
+    }
+
+    /// Throws if another bridge has taken over, which it can only after a silence of this one.
+    mutating func requireHeld() throws {
+        let now = ContinuousClock.now
+        guard now - heldAt > .milliseconds(Self.takeoverMs / 2) else { return }
+        guard try stream.requireState().last == last else { throw Self.takenOver }
+        heldAt = now
     }
 
     /// The latest checkpoint that the event stream covers. An older one applies if that stream has
     /// lost its end, in a power cut or by a restore.
-    func load(eventsEnd: UInt64) throws -> (FeedProgress, sequence: UInt64?, ahead: [String]) {
+    func load(for events: StreamState) throws -> (FeedProgress, sequence: UInt64?, ahead: [String])
+    {
+        var latest: (sequence: UInt64, time: Int64)?
         var (progress, sequence, ahead) = (FeedProgress(), UInt64?.none, [String]())
         var (reader, isChained) = (JournalReader(), false)
         for position in stride(from: first, through: last, by: 1) {
-            guard let part = try connection.message(position, of: stream)?.body else {
+            guard let (message, time) = try stream.entry(position), let part = message.body else {
                 isChained = false
                 continue
             }
             guard let checkpoint = try reader.add(part) else { continue }
+            latest = (checkpoint.sequence ?? 0, time)
             isChained =
-                (isChained || checkpoint.snapshot != nil) && checkpoint.sequence ?? 0 <= eventsEnd
+                (isChained || checkpoint.snapshot != nil) && checkpoint.sequence ?? 0 <= events.last
             guard isChained else { continue }
             checkpoint.apply(to: &progress)
             (sequence, ahead) = (checkpoint.sequence, checkpoint.ahead ?? ahead)
+        }
+        if let latest, events.replacesStream(at: latest.sequence, time: latest.time) {
+            return (FeedProgress(), 0, [])
         }
         return (progress, sequence, ahead)
     }
@@ -50,19 +88,20 @@ struct NATSJournal {
     {
         let (isSnapshot, start) = (writer.needsSnapshot, last + 1)
         for part in try writer.parts(for: update, of: progress, base: base) {
-            let headers = [("Nats-Expected-Last-Sequence", "\(last)")]
-            switch try connection.publish([.init(subject: subject, headers: headers, body: part)])[
-                0]
-            {
-            case .stored(let sequence): last = sequence
-            case .failed(JSStreamWrongLastSequenceErr.rawValue, _):
-                throw BridgeError("NATS: another bridge is running this sink")
-            case .failed(_, let reason): throw BridgeError(reason)
+            let now = ContinuousClock.now
+            let entry = NATSConnection.Publication(
+                subject: Self.subject(of: stream),
+                headers: [("Nats-Expected-Last-Sequence", "\(last)"), (Self.holderHeader, holder)],
+                body: part)
+            switch try stream.connection.publish([entry])[0] {
+            case .stored(let sequence), .duplicate(let sequence): (last, heldAt) = (sequence, now)
+            case .failed(JSStreamWrongLastSequenceErr.rawValue, _): throw Self.takenOver
+            case .failed(_, let reason): throw BridgeError("\(reason) in \(stream.name)")
             }
         }
         guard isSnapshot else { return }
         // The previous journal stays, so that there is something to rewind to.
-        try connection.purge(stream, before: snapshotStart ?? start)
+        try stream.purge(before: snapshotStart ?? start)
         snapshotStart = start
     }
 }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import CNATS
 import MeshBridgeCore
 import MeshClient
 
@@ -12,6 +11,7 @@ import MeshClient
 actor NATSSink: CheckpointingSink {
     /// Several times the largest batch.
     private static let aheadMax = 5000
+    private static let idleCheckInterval = Duration.seconds(5)
 
     private let executor = BlockingExecutor("nats-sink")
     nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
@@ -20,12 +20,18 @@ actor NATSSink: CheckpointingSink {
     private let subject: Route
     private let owner: String
     private let encoder: CloudEventEncoder
-    private var connection: NATSConnection?
+    private var stream: NATSStream?
+    private var created: Int64 = 0
+    private var checkedAt = ContinuousClock.now
+    private var ordering = StreamOrdering()
+    private var progress = FeedProgress()
     private var journal: NATSJournal?
     private var sequence: UInt64 = 0
     /// The ids that the stream holds beyond the progress, oldest first.
     private var ahead: [String] = []
     private var isAheadSaved = false
+    /// The ids that were confirmed since the last commit, and how many of them the journal has.
+    private var uncommitted: (ids: [String], saved: Int) = ([], 0)
 
     init(_ settings: NATSSettings, subject: Route, owner: String, encoder: CloudEventEncoder) {
         self.settings = settings
@@ -34,74 +40,144 @@ actor NATSSink: CheckpointingSink {
         self.encoder = encoder
     }
 
-    func check() throws { _ = try NATSConnection(settings).stream(settings.stream) }
-    func open() throws { connection = try NATSConnection(settings) }
-    func keepAlive() throws { try connection.orClosed().requireConnected() }
-    func close() { (journal, connection) = (nil, nil) }
+    var window: SendWindow { ordering.window }
 
-    /// A pattern for all subjects of the template; nil if it would match every subject.
-    private var streamSubject: String? {
+    /// Its subject is nil if it would have to match every subject.
+    private var blueprint: NATSStream.Blueprint {
         let prefix = subject.template.prefix
-        return subject.template.constant ?? prefix.lastIndex(of: ".").map { prefix[...$0] + ">" }
+        let pattern =
+            subject.template.constant ?? prefix.lastIndex(of: ".").map { prefix[...$0] + ">" }
+        return .init(subject: pattern, bytesMax: settings.bytesMax)
     }
 
-    func loadProgress() throws -> FeedProgress {
-        let connection = try connection.orClosed()
-        let stream = try connection.ensureStream(settings.stream, subject: streamSubject)
+    func check() throws {
+        let events = NATSStream(connection: try NATSConnection(settings), name: settings.stream)
+        let journal = NATSJournal.stream(beside: events, owner: owner)
+        try events.probe("STREAM.INFO", "STREAM.MSG.GET")
+        let replicas = try events.state()?.replicas ?? 1
+        try NATSAccount.checkCreation(of: [
+            (events, blueprint), (journal, NATSJournal.blueprint(of: journal, replicas: replicas)),
+        ])
+        try journal.probe("STREAM.MSG.GET", "STREAM.PURGE")
+        try journal.connection.probe(NATSJournal.subject(of: journal))
+    }
+
+    func open() throws {
+        let stream = NATSStream(connection: try NATSConnection(settings), name: settings.stream)
         let journal = try NATSJournal(
-            connection, eventStream: settings.stream, owner: owner, replicas: stream.replicas)
-        let (progress, covered, known) = try journal.load(eventsEnd: stream.last)
+            NATSJournal.stream(beside: stream, owner: owner),
+            replicas: stream.ensure(blueprint).replicas)
+        // The previous holder may have published until now.
+        let state = try stream.requireState()
+        let (progress, covered, known) = try journal.load(for: state)
         var found: [String] = []
-        let start = max((covered ?? stream.last) &+ 1, stream.first)
-        for position in stride(from: start, through: stream.last, by: 1).prefix(Self.aheadMax) {
-            let message = try connection.message(position, of: settings.stream)
+        let start = max((covered ?? state.last) &+ 1, state.first)
+        for position in stride(from: start, through: state.last, by: 1).prefix(Self.aheadMax) {
+            let message = try stream.entry(position)?.message
             if message?.contentType == CloudEventEncoder.contentType, let id = message?.id {
-                found.append(id)
+                found.append(StreamOrdering.deliveryID(of: id))
             }
         }
-        (self.journal, sequence) = (journal, stream.last)
+        (self.stream, self.journal, self.progress) = (stream, journal, progress)
+        (sequence, created, uncommitted) = (state.last, state.created, ([], 0))
         ahead = (known + found).suffix(Self.aheadMax)
-        try save(nil, of: progress)
-        return progress
+        ordering.update(state)
+        try save(nil)
     }
 
-    func write(_ deliveries: [Delivery]) throws -> [Rejection] {
-        var unsent = deliveries
+    func loadProgress() -> FeedProgress { progress }
+    func close() { (journal, stream) = (nil, nil) }
+
+    func keepAlive() throws {
+        try stream.orClosed().connection.requireConnected()
+        // A work queue forgets what it has handed out, so a waiting sink notes the ids itself.
+        if uncommitted.ids.count > uncommitted.saved { try save(nil) }
+        guard .now > checkedAt + Self.idleCheckInterval else { return }
+        try journal?.requireHeld()
+        try requireSameStream()
+    }
+
+    private func requireSameStream() throws {
+        let state = try stream.orClosed().requireState()
+        guard state.created == created, state.last >= sequence else { throw replaced }
+        ordering.update(state)
+        checkedAt = .now
+    }
+
+    private var replaced: BridgeError {
+        BridgeError("NATS: the stream \(settings.stream) was replaced or has lost messages")
+    }
+
+    func send(_ deliveries: [Delivery], report: inout SendReport) throws {
+        let (stream, window) = (try stream.orClosed(), ordering.window)
+        try journal?.requireHeld()
+        if uncommitted.ids.isEmpty { try requireSameStream() }
+        // A limit that is new since the runner chose the deliveries requires sending them singly.
+        let countMax = ordering.window == window ? ordering.countMax : 1
+        for run in deliveries.runsBetweenErasures(countMax: countMax) {
+            try publish(run, to: stream, report: &report)
+            guard report.outcomes[run.indices].allSatisfy({ $0 == .confirmed }) else { return }
+            guard subject.template.variables.contains(.key),
+                let erasure = PublishedErasure(run[run.startIndex], encoder: encoder)
+            else { continue }
+            // The erasure stays unconfirmed if the deletion throws.
+            report.outcomes[run.startIndex] = nil
+            report.outcomes[run.startIndex] =
+                try NATSEraser(stream: stream, route: subject, erasure: erasure).run()
+        }
+    }
+
+    private func publish(
+        _ run: ArraySlice<Delivery>, to stream: NATSStream, report: inout SendReport
+    ) throws {
+        var unsent = run.indices.map { (index: $0, id: run[$0].id) }
         if !ahead.isEmpty {
-            let stored = Set(ahead).intersection(deliveries.map(\.id))
+            let stored = Set(ahead).intersection(unsent.map(\.id))
+            for (index, id) in unsent where stored.contains(id) {
+                report.outcomes[index] = .confirmed
+            }
             unsent.removeAll { stored.contains($0.id) }
             ahead.removeAll(where: stored.contains)
+            uncommitted.ids += stored
             isAheadSaved = isAheadSaved && stored.isEmpty
         }
-        let outcomes = try connection.orClosed().publish(
-            unsent.lazy.map { [subject, encoder, settings] delivery in
-                NATSConnection.Publication(
-                    subject: subject.destination(of: delivery.event),
+        let responses = try stream.connection.publish(
+            unsent.indices.lazy.map { [subject, encoder, settings, ordering, unsent] position in
+                let (index, id) = unsent[position]
+                let condition =
+                    ordering.isChained && position > 0
+                    ? ("Nats-Expected-Last-Msg-Id", unsent[position - 1].id)
+                    : ("Nats-Expected-Stream", settings.stream)
+                return NATSConnection.Publication(
+                    subject: subject.destination(of: run[index].event),
                     headers: [
-                        ("Nats-Msg-Id", delivery.id), ("Nats-Expected-Stream", settings.stream),
+                        ("Nats-Msg-Id", ordering.messageID(for: id)), condition,
                         ("Content-Type", CloudEventEncoder.contentType),
-                    ], body: encoder.encode(delivery))
+                    ], body: encoder.encode(run[index]))
             })
-        var rejections: [Rejection] = []
-        for (delivery, outcome) in zip(unsent, outcomes) {
-            switch outcome {
-            case .stored(let position): sequence = max(sequence, position)
-            case .failed(JSStreamMessageExceedsMaximumErr.rawValue, let reason):
-                rejections.append(Rejection(delivery, reason: reason))
-            case .failed(_, let reason): throw BridgeError(reason)
+        var previous: StreamResponse?
+        for ((index, id), response) in zip(unsent, responses) {
+            if case .stored(let position) = response {
+                guard position > sequence else { throw replaced }
+                sequence = position
             }
+            let outcome = try ordering.outcome(of: response, after: previous, id: id)
+            if case .confirmed = outcome { uncommitted.ids.append(id) }
+            (report.outcomes[index], previous) = (outcome, response)
         }
-        return rejections
     }
 
     func commit(_ update: FeedProgressUpdate, of progress: FeedProgress) throws {
-        try save(update, of: progress)
+        (self.progress, uncommitted) = (progress, ([], 0))
+        ordering.endBatch()
+        try save(update)
     }
 
-    private func save(_ update: FeedProgressUpdate?, of progress: FeedProgress) throws {
-        let omitsAhead = try isAheadSaved && !journal.orClosed().needsSnapshot
-        let base = Checkpoint(sequence: sequence, ahead: omitsAhead ? nil : ahead)
+    private func save(_ update: FeedProgressUpdate?) throws {
+        let ids = uncommitted.ids
+        let omitsAhead = try isAheadSaved && ids.isEmpty && !journal.orClosed().needsSnapshot
+        let base = Checkpoint(sequence: sequence, ahead: omitsAhead ? nil : ahead + ids)
         try journal?.append(update, of: progress, base: base)
-        isAheadSaved = true
+        (isAheadSaved, uncommitted.saved) = (ids.isEmpty, ids.count)
     }
 }

@@ -5,37 +5,56 @@ import MeshBridgeCore
 
 /// Reads a stream through a durable pull consumer.
 actor NATSSource: Source {
-    private static let ackWaitNs: Int64 = 5_000_000_000
+    private static let idleCheckInterval = Duration.seconds(3)
 
     private let executor = BlockingExecutor("nats-source")
     nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
     private let settings: NATSSettings
     private let subject: String?
-    private let consumer: String
-    private var connection: NATSConnection?
+    private let name: String
+    private let record: SessionRecord
+    private var consumer: NATSConsumer?
     private var subscription: OpaquePointer?
-    private var unacknowledged: [OpaquePointer] = []
+    private var unacknowledged: [(handle: OpaquePointer, sequence: UInt64)] = []
+    private var filter: String?
+    private var streamCreated: Int64?
+    /// Every message up to this sequence number is stored, filtered out or part of a known gap.
+    private var position: UInt64 = 0
+    private var checkedAt = ContinuousClock.now
+    private var gap: String?
 
-    init(_ settings: NATSSettings, subject: String?, consumer: String) {
+    init(_ settings: NATSSettings, subject: String?, consumer: String, record: SessionRecord) {
         self.settings = settings
         self.subject = subject
-        self.consumer = consumer
+        self.record = record
+        name = consumer
+    }
+
+    private var blueprint: NATSStream.Blueprint {
+        .init(subject: subject, bytesMax: settings.bytesMax)
+    }
+
+    private func connect() throws -> NATSConsumer {
+        let stream = NATSStream(connection: try NATSConnection(settings), name: settings.stream)
+        return NATSConsumer(stream: stream, name: name)
     }
 
     func check() throws {
-        if try NATSConnection(settings).stream(settings.stream) == nil, subject == nil {
-            throw BridgeError("NATS: the stream \(settings.stream) does not exist")
-        }
+        let consumer = try connect()
+        try NATSAccount.checkCreation(of: [(consumer.stream, blueprint)])
+        try consumer.probe("INFO")
+        if try consumer.state() == nil { try consumer.probe("DURABLE.CREATE") }
+        try consumer.probe("MSG.NEXT")
     }
 
     func open() async throws {
-        let connection = try NATSConnection(settings)
-        self.connection = connection
-        _ = try connection.ensureStream(settings.stream, subject: subject)
+        let consumer = try connect()
+        let connection = consumer.stream.connection
+        self.consumer = consumer
         // Messages of an earlier connection are redelivered only after their timeout. Newer ones
         // would overtake them, and an old value would then replace a new one.
-        if let timeout = try ensureConsumer(connection) {
+        if let timeout = try await resume(consumer).redelivery {
             try await Task.sleep(for: timeout + .milliseconds(500))
         }
         try Arena.with { arena in
@@ -43,41 +62,72 @@ actor NATSSource: Source {
             var options = jsSubOptions()
             jsSubOptions_Init(&options)
             options.Stream = arena.string(settings.stream)
-            options.Consumer = arena.string(consumer)
+            options.Consumer = arena.string(name)
             try NATSConnection.check(
                 js_PullSubscribe(
-                    &subscription, connection.jetStream, subject ?? "", consumer, nil, &options, nil
+                    &subscription, connection.jetStream, subject ?? "", name, nil, &options, nil
                 ))
         }
     }
 
-    /// Returns the consumer's acknowledgement timeout if it has unacknowledged messages.
-    private func ensureConsumer(_ connection: NATSConnection) throws -> Duration? {
-        var info: UnsafeMutablePointer<jsConsumerInfo>?
-        defer { jsConsumerInfo_Destroy(info) }
-        let jetStream = connection.jetStream
-        let status = js_GetConsumerInfo(&info, jetStream, settings.stream, consumer, nil, nil)
-        guard status == NATS_NOT_FOUND else {
-            try NATSConnection.check(status)
-            guard let info = info?.pointee, info.NumAckPending > 0 else { return nil }
-            return .nanoseconds(info.Config.pointee.AckWait)
+    /// Creates what is missing, and notes what was lost since the last connection.
+    private func resume(_ consumer: NATSConsumer) async throws -> NATSConsumer.State {
+        let previous = try await record.load()
+        let stream = try consumer.stream.ensure(blueprint)
+        let names = "\(settings.stream) \(name) "
+        let session = names + String(stream.created)
+        let isKnown = previous?.hasPrefix(names) == true
+        if stream.created != streamCreated || stream.last < position { position = 0 }
+        streamCreated = stream.created
+        let isMissing = try consumer.state() == nil
+        if isMissing {
+            // A work queue holds only unread messages, and allows no other start.
+            try consumer.create(filter: subject, after: stream.removesConsumed ? 0 : position)
         }
-        try Arena.with { arena in
-            var config = jsConsumerConfig()
-            jsConsumerConfig_Init(&config)
-            (config.Durable, config.FilterSubject) = (arena.string(consumer), arena.string(subject))
-            (config.AckPolicy, config.AckWait) = (js_AckExplicit, Self.ackWaitNs)
-            (config.DeliverPolicy, config.ReplayPolicy) = (js_DeliverAll, js_ReplayInstant)
-            try NATSConnection.check(
-                js_AddConsumer(nil, jetStream, settings.stream, &config, nil, nil))
+        let state = try consumer.requireState()
+        filter = state.filter
+        if position == 0, !(isMissing && isKnown) { position = state.position }
+        if isKnown || state.hasDelivered { noteDrops(in: stream) }
+        if isKnown, previous != session, !state.hasDelivered {
+            gap = "NATS: the stream \(settings.stream) was replaced; any unread messages are lost"
         }
-        return nil
+        if previous != session { try await record.save(session) }
+        return state
+    }
+
+    private func noteDrops(in stream: StreamState) {
+        let count = stream.dropped(after: position, filter: filter)
+        guard count > 0 else { return }
+        position += count
+        gap =
+            "NATS: the stream \(settings.stream) dropped up to \(count) messages "
+            + "before the source read them"
+    }
+
+    /// Compares the stream with what the source has read. A pull request reveals neither dropped
+    /// messages nor a deleted consumer.
+    private func inspect() throws {
+        let consumer = try consumer.orClosed()
+        let stream = try consumer.stream.requireState()
+        guard stream.created == streamCreated else {
+            throw BridgeError("NATS: the stream \(settings.stream) was replaced")
+        }
+        noteDrops(in: stream)
+        if unacknowledged.isEmpty, try consumer.requireState().isDrained { position = stream.last }
+        checkedAt = .now
+    }
+
+    func keepAlive() throws {
+        try consumer.orClosed().stream.connection.requireConnected()
+        for message in unacknowledged {
+            try NATSConnection.check(natsMsg_InProgress(message.handle, nil))
+        }
     }
 
     func close() {
-        for message in exchange(&unacknowledged, with: []) { natsMsg_Destroy(message) }
+        for message in exchange(&unacknowledged, with: []) { natsMsg_Destroy(message.handle) }
         natsSubscription_Destroy(subscription.take())
-        connection = nil
+        consumer = nil
     }
 
     func receive() throws -> Received {
@@ -87,6 +137,13 @@ actor NATSSource: Source {
         if received.waiting > 0 {
             try fetch(Int32(min(received.waiting, UInt64(Received.countMax - 1))), into: &received)
         }
+        let isContiguous = unacknowledged.enumerated().allSatisfy {
+            $1.sequence == position &+ UInt64($0 + 1)
+        }
+        if !isContiguous || (unacknowledged.isEmpty && .now > checkedAt + Self.idleCheckInterval) {
+            try inspect()
+        }
+        received.gap = gap.take()
         return received
     }
 
@@ -94,14 +151,19 @@ actor NATSSource: Source {
         var list = natsMsgList()
         let status = natsSubscription_Fetch(&list, subscription, count, 1000, nil)
         defer { natsMsgList_Destroy(&list) }
-        guard status != NATS_TIMEOUT else { return try connection.orClosed().requireConnected() }
+        guard status != NATS_TIMEOUT else {
+            let connection = try consumer.orClosed().stream.connection
+            try connection.requirePermitted()
+            return try connection.requireConnected()
+        }
         try NATSConnection.check(status)
         for index in 0..<Int(list.Count) {
             guard let handle = list.Msgs[index].take() else { continue }
-            unacknowledged.append(handle)
             var metadata: UnsafeMutablePointer<jsMsgMetaData>?
-            try NATSConnection.check(natsMsg_GetMetaData(&metadata, handle))
+            let status = natsMsg_GetMetaData(&metadata, handle)
             defer { jsMsgMetaData_Destroy(metadata) }
+            unacknowledged.append((handle, metadata?.pointee.Sequence.Stream ?? 0))
+            try NATSConnection.check(status)
             guard let position = metadata?.pointee else { continue }
             var message = Message(nats: handle)
             // The time tells a stream from an earlier one of the same name.
@@ -114,11 +176,14 @@ actor NATSSource: Source {
     func acknowledge() throws {
         // In order: a redelivery of only the older messages would undo the newer ones.
         while !unacknowledged.isEmpty {
-            let message = unacknowledged.removeFirst()
+            let (message, sequence) = unacknowledged.removeFirst()
+            position = max(position, sequence)
             defer { natsMsg_Destroy(message) }
             try NATSConnection.check(natsMsg_Ack(message, nil))
         }
-        try NATSConnection.check(
-            natsConnection_FlushTimeout(try connection.orClosed().handle, NATSConnection.timeoutMs))
+        let connection = try consumer.orClosed().stream.connection
+        try connection.check(
+            natsConnection_FlushTimeout(connection.handle, NATSConnection.timeoutMs))
+        try connection.requirePermitted()
     }
 }

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Finds the retained messages that an erasure covers, among the packets that follow a subscription.
+///
+/// MQTT does not mark the end of the retained messages, and an ACL can withhold them silently. So
+/// the sink publishes the erasure's event after subscribing, and expects to receive it back.
+package struct RetainedSearch: Sendable {
+    private static let topicsMax = 10_000
+
+    package private(set) var topics: [String] = []
+    private let erasure: PublishedErasure
+    private let event: [UInt8]
+    private var response: DeliveryOutcome?
+    private var hasEcho = false
+
+    package init(_ erasure: PublishedErasure, event: [UInt8]) {
+        self.erasure = erasure
+        self.event = event
+    }
+
+    /// How long a silence ends the search. Some brokers send retained messages beside live ones.
+    package var timeout: Duration {
+        guard let response else { return .seconds(30) }
+        return hasEcho || response != .confirmed ? .milliseconds(300) : .seconds(3)
+    }
+
+    /// The erasure's outcome once `topics` are cleared; nil if the broker has not responded.
+    package var outcome: DeliveryOutcome? {
+        guard response == .confirmed else { return response }
+        if topics.count == Self.topicsMax { return .deferred("MQTT: clearing erased topics") }
+        return hasEcho
+            ? .confirmed
+            : .refused("MQTT: the sink must be allowed to read its topics, to find erased values")
+    }
+
+    /// Returns whether the packet belongs to the search, rather than to another publisher.
+    package mutating func add(_ packet: MQTTPacket) -> Bool {
+        switch packet {
+        case .published(_, let reason): response = reason.outcome
+        case .message(let message, _, isRetained: true):
+            if topics.count < Self.topicsMax, erasure.covers(message.body ?? []) {
+                topics.append(message.topic)
+            }
+        case .message(let message, _, _) where message.body == event: hasEcho = true
+        default: return false
+        }
+        return true
+    }
+}

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+
+/// Tells which of the CloudEvents at a broker an erasure covers.
+package struct PublishedErasure: Sendable {
+    package let event: FeedEvent
+    private let matcher: ErasureMatcher?
+    private let source: String?
+
+    /// Nil unless the delivery calls for a search. An erasure with both a key and hashes does not,
+    /// because one event for all of its keys follows.
+    package init?(_ delivery: Delivery, encoder: CloudEventEncoder) {
+        let event = delivery.event
+        guard event.type == .erasure, event.key == nil || event.erased == nil else { return nil }
+        self.event = event
+        matcher = event.erased.map(ErasureMatcher.init)
+        source = Self.attributes(of: encoder.encode(delivery))?.scalar("source")
+    }
+
+    package func matches(_ key: String) -> Bool {
+        matcher?.matches(key) ?? (event.key?.utf8.elementsEqual(key.utf8) == true)
+    }
+
+    /// False for the notice of an erasure, which a consumer may not have read yet.
+    package func covers(_ body: [UInt8]) -> Bool {
+        guard let attributes = Self.attributes(of: body), attributes.scalar("source") == source,
+            attributes.scalar("type") != CloudEventType.erased.rawValue,
+            let key = attributes.scalar("subject")
+        else { return false }
+        guard let matcher, let beforeMs = event.erased?.beforeMs else { return matches(key) }
+        // These timestamps have one width, so they sort as text.
+        let isLater = attributes.scalar("time") ?? "" > Timestamp.rfc3339(beforeMs) ?? "~"
+        return matcher.covers(
+            key: key, writtenMs: isLater ? .max : beforeMs, author: attributes.scalar("author"),
+            life: attributes.scalar("life"),
+            sequence: attributes.scalar("logsequence").flatMap { UInt64($0) })
+    }
+
+    /// Omits the data, which comes last and may be nested too deeply to parse.
+    private static func attributes(of body: [UInt8]) -> JSONObject? {
+        let data = body.firstRange(of: Array(#","datacontenttype":"#.utf8))
+        return try? JSONObject(data.map { Array(body[..<$0.lowerBound]) + [UInt8(ascii: "}")] } ?? body)
+    }
+}
+
+extension [Delivery] {
+    /// Consecutive slices in which each erasure is alone, since it acts on what precedes it.
+    package func runsBetweenErasures(countMax: Int) -> [ArraySlice<Delivery>] {
+        var (rest, runs) = (self[...], [ArraySlice<Delivery>]())
+        while !rest.isEmpty {
+            let count = Swift.max(
+                1, rest.prefix(countMax).prefix { $0.event.type != .erasure }.count)
+            runs.append(rest.prefix(count))
+            rest = rest.dropFirst(count)
+        }
+        return runs
+    }
+}

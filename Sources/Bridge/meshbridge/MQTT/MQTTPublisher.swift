@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import NIOCore
+
+/// Publishes at QoS 1 on one connection, with as many messages in flight as the broker allows.
+actor MQTTPublisher {
+    enum Publication {
+        case event([UInt8], topic: String, retains: Bool)
+        case clearing(topic: String)
+    }
+
+    static let inFlightMax = 256
+
+    private let settings: MQTTPublishing
+    /// A broker that disconnects over one of several messages does not say which. So many of the
+    /// next messages are therefore sent alone.
+    private var suspects = 0
+    /// A broker may disconnect after a refusal, which then says nothing about the next message.
+    private var followsRefusal = false
+
+    init(_ settings: MQTTPublishing) { self.settings = settings }
+
+    /// Stops sending at the first deferral. `outcomes` has one element for each publication.
+    func publish(
+        _ publications: [Publication], on connection: MQTTConnection,
+        outcomes: inout ArraySlice<DeliveryOutcome?>
+    ) async throws {
+        var unsent = Array(zip(outcomes.indices, publications))[...]
+        var freeIDs = Array(1...UInt16(min(connection.limits.receiveMaximum, Self.inFlightMax)))
+        var inFlight: [UInt16: Int] = [:]
+        while true {
+            var bytes: [UInt8] = []
+            while suspects == 0 || inFlight.isEmpty, let id = freeIDs.last,
+                let (index, publication) = unsent.popFirst()
+            {
+                do {
+                    bytes += try packet(for: publication, id: id, on: connection)
+                    inFlight[freeIDs.removeLast()] = index
+                } catch { outcomes[index] = .refused(error.description) }
+            }
+            if inFlight.isEmpty { return }
+            connection.send(bytes)
+            do {
+                for (id, reason) in try await responses(on: connection) {
+                    guard let index = inFlight.removeValue(forKey: id) else { continue }
+                    freeIDs.append(id)
+                    outcomes[index] = reason.outcome
+                    (suspects, followsRefusal) = (max(0, suspects - 1), reason.refusesMessage)
+                    if case .deferred = reason.outcome { unsent = [] }
+                }
+            } catch let error as MQTTDisconnection {
+                let isExplained = exchange(&followsRefusal, with: false)
+                if let reason = error.reason, reason.refusesMessage, !isExplained {
+                    suspects = inFlight.count
+                    if suspects == 1, let index = inFlight.values.first {
+                        outcomes[index] = reason.outcome
+                    }
+                }
+                throw error
+            }
+        }
+    }
+
+    /// - Throws: why the broker would refuse the packet.
+    nonisolated func packet(for publication: Publication, id: UInt16, on connection: MQTTConnection)
+        throws(BridgeError) -> [UInt8]
+    {
+        let (requests, type) = (connection.requests, CloudEventEncoder.contentType)
+        let (topic, packet) =
+            switch publication {
+            case .event(let body, let topic, let retains):
+                (
+                    topic,
+                    requests.publish(
+                        body, topic: topic, id: id, contentType: type, retains: retains)
+                )
+            case .clearing(let topic): (topic, requests.clear(topic: topic, id: id))
+            }
+        let reason = settings.refusal(
+            topic: topic, packetBytes: packet.count, limits: connection.limits)
+        if let reason { throw BridgeError("MQTT: \(reason)") }
+        return packet
+    }
+
+    private func responses(on connection: MQTTConnection) async throws -> [(UInt16, MQTTReason)] {
+        let packets = try await connection.acknowledgedPackets(within: .seconds(30))
+        if packets.isEmpty { throw BridgeError("MQTT: timed out waiting for the broker") }
+        return packets.compactMap {
+            if case .published(let id, let reason) = $0 { (id, reason) } else { nil }
+        }
+    }
+}
