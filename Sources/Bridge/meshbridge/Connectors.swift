@@ -31,6 +31,12 @@ protocol CheckpointingSink: Sink {
     func loadProgress() async throws -> FeedProgress
     /// Completes the preceding calls of `send`, if any. `progress` includes `update`.
     func commit(_ update: FeedProgressUpdate, of progress: FeedProgress) async throws
+    /// Called before each wait within a batch. Confirmed deliveries must stay in effect.
+    func releaseLocks() async throws
+}
+
+extension CheckpointingSink {
+    func releaseLocks() {}
 }
 
 protocol Source: Connector {
@@ -50,6 +56,8 @@ struct Received: Sendable {
     var waiting: UInt64 = 0
     /// Why earlier messages may be lost for good, such as a session that the broker has forgotten.
     var gap: String?
+    /// The topics whose earlier dead letters are outdated, such as a table that was truncated.
+    var supersededTopics: [String] = []
 
     var isFull: Bool {
         messages.count >= Self.countMax || messages.reduce(0) { $0 + $1.byteCount } >= Self.bytesMax

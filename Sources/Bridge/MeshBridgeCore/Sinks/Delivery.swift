@@ -43,18 +43,23 @@ package struct DeliveryPlanner: Sendable {
     private let skippedOrigins: Set<String>
     /// The ids of the resets in progress, by scope.
     private var resets: [String: String] = [:]
+    /// The erasures and retractions among the last deliveries.
+    package private(set) var removals: [FeedEvent] = []
 
     package init(skippedOrigins: Set<String>) { self.skippedOrigins = skippedOrigins }
 
     package mutating func deliveries(for events: [FeedEvent]) -> [Delivery] {
-        events.compactMap { event in
+        removals = []
+        let deliveries: [Delivery] = events.compactMap { event in
             switch event.type {
             case .reset:
                 resets[event.scope] = event.id
                 return Delivery(event, snapshot: event.id)
             case .complete:
                 return Delivery(event, snapshot: resets.removeValue(forKey: event.scope))
-            case .retraction, .erasure: return Delivery(event)
+            case .retraction, .erasure:
+                removals.append(event)
+                return Delivery(event)
             // A target is an archive: it keeps what the mesh no longer stores.
             case .expiry: return nil
             case .change:
@@ -64,6 +69,13 @@ package struct DeliveryPlanner: Sendable {
                 return isEcho ? nil : Delivery(event, snapshot: snapshot)
             }
         }
+        return removals.isEmpty ? deliveries : Removals.applied(within: deliveries)
+    }
+
+    /// A replayed state joins a reset in progress, whose end would otherwise delete it.
+    package func delivery(replaying event: FeedEvent) -> Delivery {
+        let isState = event.type == .change && !event.isLogEntry
+        return Delivery(event, snapshot: isState ? resets[event.scope] : nil)
     }
 }
 

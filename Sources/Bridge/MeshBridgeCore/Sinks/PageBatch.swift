@@ -4,8 +4,9 @@ package import MeshAPI
 
 /// Pages that arrived while the sink was busy, merged so that they share one commit.
 package struct PageBatch: Sendable {
-    private static let eventsMax = 1000
+    package static let eventsMax = 1000
     private static let bytesMax = 1 << 20
+    private static let hashBytes = 80
 
     package private(set) var events: [FeedEvent] = []
     /// Nil until a page is added.
@@ -13,6 +14,8 @@ package struct PageBatch: Sendable {
     package private(set) var isCaughtUp = false
     /// The partitions that the last page lacked.
     package private(set) var missing: [MissingRange] = []
+    /// By scope, how many log entries expired before they were read.
+    private var expired: [String: UInt64] = [:]
     private var byteCount = 0
 
     package init() {}
@@ -20,10 +23,30 @@ package struct PageBatch: Sendable {
     /// Whether reading must pause. A batch exceeds the limits by at most one page.
     package var isFull: Bool { events.count >= Self.eventsMax || byteCount >= Self.bytesMax }
 
+    /// Describes the entries that the progress passes although they were never delivered.
+    package var gap: String? {
+        guard let scope = expired.keys.min() else { return nil }
+        let others = expired.count > 1 ? " and \(expired.count - 1) more scopes" : ""
+        let count = expired.values.reduce(0, &+)
+        return "up to \(count) log entries of \(scope)\(others) expired before they were delivered"
+    }
+
+    /// Takes over what a later batch means for the progress, but not its events.
+    package mutating func extendProgress(through later: PageBatch) {
+        guard let update = later.progress else { return }
+        progress.merge(update)
+        expired.merge(later.expired, uniquingKeysWith: &+)
+        (isCaughtUp, missing) = (later.isCaughtUp, later.missing)
+    }
+
     package mutating func add(_ page: FeedPage) {
         events += page.events
         byteCount += page.events.reduce(0) { $0 + (($1.text ?? $1.base64)?.utf8.count ?? 0) }
+        byteCount += page.events.reduce(0) { $0 + Self.hashBytes * ($1.erased?.targets.count ?? 0) }
         progress.merge(page.progress)
+        for (scope, count) in page.expired ?? [:] {
+            expired[scope, default: 0] &+= UInt64(clamping: count)
+        }
         isCaughtUp = page.caughtUp
         missing = page.missing ?? []
     }

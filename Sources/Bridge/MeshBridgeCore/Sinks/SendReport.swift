@@ -17,6 +17,15 @@ package struct SendReport: Sendable {
     package var outcomes: [DeliveryOutcome?]
 
     package init(count: Int) { outcomes = Array(repeating: nil, count: count) }
+
+    var isAllConfirmed: Bool {
+        outcomes.allSatisfy { if case .confirmed = $0 { true } else { false } }
+    }
+
+    /// Whether the target confirmed or refused anything.
+    package var hasProgress: Bool {
+        outcomes.contains { if case .refused = $0 { true } else { $0 == .confirmed } }
+    }
 }
 
 /// Which deliveries a sink can take in one call without risk to their order.

@@ -12,6 +12,7 @@ package struct SinkProgress: Sendable {
     /// The entry whose change requests a new snapshot.
     package static let snapshotEntry = "snapshot"
     private static let scopesEntry = "scopes"
+    private static let erasuresEntry = "erasures"
 
     package private(set) var progress: FeedProgress
     private var unsaved: FeedProgressUpdate?
@@ -32,10 +33,36 @@ package struct SinkProgress: Sendable {
         progress.scopes[Self.filterScope].map { $0[entry] != entries[entry] } ?? false
     }
 
-    /// The request that continues from here.
+    /// Whether the sink has never stored any progress.
+    package var isNew: Bool { progress.scopes[Self.filterScope] == nil }
+
+    /// Adopts the position that was fixed before the target could be reached.
+    package mutating func startIfNew(at start: FeedProgress) {
+        guard isNew else { return }
+        let update = FeedProgressUpdate(cursor: start.cursor ?? "", scopes: start.scopes)
+        progress.advance(by: update)
+        unsaved.merge(update)
+    }
+
+    /// The request that continues from here, in the form that every server accepts.
     package var request: FeedRequest {
         var resumed = progress
-        let isNew = resumed.scopes.removeValue(forKey: Self.filterScope) == nil
+        for (scope, entries) in progress.scopes where entries[Self.erasuresEntry] != nil {
+            resumed.scopes[scope]?[Self.erasuresEntry] = nil
+        }
+        return request(from: resumed)
+    }
+
+    /// Also asks for missed erasures, which servers before 0.3.0 refuse.
+    package var requestWithErasures: FeedRequest {
+        var request = request(from: progress)
+        (request.erasures, request.keyed) = (true, true)
+        return request
+    }
+
+    private func request(from progress: FeedProgress) -> FeedRequest {
+        var resumed = progress
+        resumed.scopes[Self.filterScope] = nil
         // The cursor has passed the records of scopes that were not selected.
         if differs(Self.scopesEntry) || resumed.cursor == "" { resumed.cursor = nil }
         return FeedRequest(
@@ -71,4 +98,8 @@ package struct SinkProgress: Sendable {
         unsaved = update
         if let later { unsaved.merge(later) }
     }
+}
+
+extension FeedFilter {
+    package var startsNow: Bool { start == .now }
 }

@@ -6,6 +6,9 @@ import Synchronization
 
 /// Reads the feed ahead of a sink, by at most one batch.
 final class PageBuffer: Sendable {
+    /// It can take further pages from the buffer.
+    typealias Consumer = (PageBatch, PageBuffer) async throws -> Void
+
     private let batch = Mutex(PageBatch())
     private let filled = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     private let taken = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
@@ -13,7 +16,7 @@ final class PageBuffer: Sendable {
     /// Calls `consume` with all pages that arrived since its last call, and at least every second.
     /// It ends only with an error of the feed or of `consume`.
     static func follow(
-        _ request: FeedRequest, at site: SiteClient, consume: (PageBatch) async throws -> Void
+        _ request: FeedRequest, at site: SiteClient, consume: Consumer
     ) async throws {
         let buffer = PageBuffer()
         try await withThrowingTaskGroup { group in
@@ -26,7 +29,7 @@ final class PageBuffer: Sendable {
                     buffer.filled.continuation.yield()
                 }
             }
-            for await _ in buffer.filled.stream { try await consume(buffer.take()) }
+            for await _ in buffer.filled.stream { try await consume(buffer.take(), buffer) }
             try await group.next()
             throw CancellationError()
         }
@@ -41,7 +44,7 @@ final class PageBuffer: Sendable {
         }
     }
 
-    private func take() -> PageBatch {
+    func take() -> PageBatch {
         defer { taken.continuation.yield() }
         return batch.withLock { exchange(&$0, with: PageBatch()) }
     }

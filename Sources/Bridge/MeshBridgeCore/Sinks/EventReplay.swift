@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+
+/// What becomes of a sink's dead letter that is replayed. Erased events never get this far.
+package enum EventReplay: Sendable {
+    case deliver([FeedEvent])
+    /// Later events have made it wrong.
+    case drop(String)
+    /// It may be wrong, but the letter may also be its only copy.
+    case keep(String)
+
+    /// What the mesh holds under the event's key now.
+    package enum Current: Sendable {
+        case value(etag: String?)
+        case nothing(hasRetention: Bool)
+    }
+
+    package init(_ event: FeedEvent, current: Current, nowMs: UInt64) {
+        switch (event.type, current) {
+        case (.reset, _), (.complete, _), (.expiry, _):
+            self = .drop("its reset has ended")
+        case (.erasure, .value):
+            self = .drop("the key was written again after the erasure")
+        case (.erasure, .nothing), (.retraction, _):
+            self = .deliver([event])
+        case (.change, .value(let etag)):
+            self =
+                event.isLogEntry || etag == event.etag
+                ? .deliver([event]) : .drop("a later state has replaced it")
+        case (.change, .nothing(let hasRetention)) where event.isLogEntry:
+            self =
+                hasRetention
+                ? .deliver([event])
+                : .keep("the mesh lacks this entry, which cannot have expired; it may be retracted")
+        case (.change, .nothing) where event.deleted == true:
+            self = .deliver([event])
+        case (.change, .nothing):
+            // The feed reported the end of the lifetime earlier, so a mirror needs it again.
+            self =
+                event.hasExpired(at: nowMs)
+                ? .deliver([event, event.expiration]) : .drop("the key has been deleted")
+        }
+    }
+}
+
+extension FeedEvent {
+    fileprivate func hasExpired(at nowMs: UInt64) -> Bool {
+        guard let expires, let now = Timestamp.rfc3339(nowMs) else { return false }
+        // Both times are in UTC, but may differ in precision.
+        return expires.prefix("2000-01-01T00:00:00".count) <= now
+    }
+
+    fileprivate var expiration: FeedEvent {
+        var deletion = FeedEvent(
+            type: .change, id: Fingerprint.of([id, "expired"]), scope: scope, namespace: namespace,
+            site: site)
+        (deletion.key, deletion.merge) = (key, merge)
+        (deletion.deleted, deletion.removal) = (true, "expired")
+        return deletion
+    }
+}

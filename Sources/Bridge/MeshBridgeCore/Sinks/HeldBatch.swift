@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+
+/// The deliveries of a batch, and which of them still have to be sent.
+struct HeldBatch: Sendable {
+    let deliveries: [Delivery]
+    /// Indices of `deliveries`, in ascending order.
+    private(set) var pending: [Int]
+    /// The number of each delivery's scope. Only `onePerScope` fills this.
+    private var lanes: [Int] = []
+    private var laneCount = 0
+
+    init(_ deliveries: [Delivery]) {
+        self.deliveries = deliveries
+        pending = Array(deliveries.indices)
+    }
+
+    /// - Parameter indices: distinct and ascending.
+    subscript(indices: [Int]) -> [Delivery] {
+        indices.count == deliveries.count ? deliveries : indices.map { deliveries[$0] }
+    }
+
+    /// Removes the deliveries of the next call from `pending`.
+    mutating func take(_ window: SendWindow, limit: Int) -> [Int] {
+        guard window == .onePerScope else {
+            defer { pending.removeFirst(min(limit, pending.count)) }
+            return Array(pending.prefix(limit))
+        }
+        if lanes.isEmpty { numberLanes() }
+        var (taken, passed, busy) = ([Int](), [Int](), Set<Int>())
+        for index in pending {
+            if busy.insert(lanes[index]).inserted {
+                taken.append(index)
+            } else {
+                passed.append(index)
+            }
+            if taken.count == min(limit, laneCount) { break }
+        }
+        if taken.count < limit { laneCount = taken.count }
+        pending.replaceSubrange(..<(taken.count + passed.count), with: passed)
+        return taken
+    }
+
+    mutating func putBack(_ indices: [Int]) {
+        if !indices.isEmpty { pending = (indices + pending).sorted() }
+    }
+
+    mutating func remove(where isRemoved: (Delivery) -> Bool) {
+        pending.removeAll { [deliveries] in isRemoved(deliveries[$0]) }
+    }
+
+    private mutating func numberLanes() {
+        var numbers: [String: Int] = [:]
+        lanes = deliveries.map { delivery in
+            let number = numbers[delivery.event.scope] ?? numbers.count
+            numbers[delivery.event.scope] = number
+            return number
+        }
+        laneCount = numbers.count
+    }
+}

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import MeshClient
+
+/// Loads and stores a sink's progress, at the target if it can hold it and otherwise in the mesh.
+actor ProgressStore {
+    private static let saveInterval = Duration.seconds(2)
+    /// How often a cursor is stored when nothing else has moved.
+    private static let cursorInterval = Duration.seconds(600)
+
+    private let filter: FeedFilter
+    private let connection: SinkConnection
+    private let site: SiteClient
+    private let monitor: Monitor
+    private let ledger: MeshLedger
+    /// Nil until it is loaded.
+    private(set) var current: SinkProgress?
+    /// What the mesh held when the process started, or last was a standby.
+    private var recorded: FeedProgress?
+    private var savedAt = ContinuousClock.now
+    private var retryAt = ContinuousClock.now
+    /// How many delivered events a kill would repeat.
+    private var unsavedEvents = 0
+
+    init(filter: FeedFilter, connection: SinkConnection, mesh: MeshSession, monitor: Monitor) {
+        self.filter = filter
+        self.connection = connection
+        self.monitor = monitor
+        site = mesh.site
+        ledger = MeshLedger(mesh: mesh, keys: monitor.keys)
+    }
+
+    /// Call this before the target is opened. It fixes the meaning of `start: now` in the mesh,
+    /// because the target may be down.
+    func prepare() async throws {
+        guard recorded == nil, filter.startsNow || !connection.isCheckpointing else { return }
+        var progress = SinkProgress(try await ledger.load(), filter: filter)
+        if filter.startsNow, progress.isNew {
+            progress = try await site.ask(within: .seconds(60)) { [progress] client in
+                var (progress, request) = (progress, progress.request)
+                request.follow = false
+                for try await page in try await client.feed(request) {
+                    progress.advance(by: page.progress, isCaughtUp: page.caughtUp)
+                    if page.caughtUp || page.missing != nil { return progress }
+                }
+                throw ClientError.unreachable("the server ended the feed")
+            }
+            try await ledger.save(progress.takeUnsaved(), of: progress.progress)
+        }
+        recorded = progress.progress
+        if !connection.isCheckpointing { current = progress }
+    }
+
+    /// Call this after the target is opened.
+    func load() async throws {
+        guard let stored = try await connection.loadProgress() else { return }
+        current = SinkProgress(stored, filter: filter)
+        if let recorded { current?.startIfNew(at: recorded) }
+    }
+
+    /// Call this when another bridge delivers.
+    func forget() { (current, recorded, unsavedEvents) = (nil, nil, 0) }
+
+    func advance(by update: FeedProgressUpdate, events: Int, isCaughtUp: Bool) async throws {
+        current?.advance(by: update, isCaughtUp: isCaughtUp)
+        unsavedEvents += events
+        if events > 0 || needsSaving { try await commit() }
+    }
+
+    /// Completes the preceding sends of a checkpointing sink.
+    func commit() async throws {
+        guard connection.isCheckpointing, let update = current?.takeUnsaved(), let current else {
+            return
+        }
+        try await connection.commit(update, of: current.progress)
+        (savedAt, unsavedEvents) = (.now, 0)
+    }
+
+    /// Saves at intervals, and whenever a kill could otherwise repeat more than one batch.
+    func saveIfDue(beforeSending count: Int = 0) async {
+        let now = ContinuousClock.now
+        let isDue =
+            unsavedEvents + count > PageBatch.eventsMax || now >= savedAt + Self.saveInterval
+        if isDue, now >= retryAt { await save() }
+    }
+
+    /// Stores the progress in the mesh. Deliveries continue after a failure, which only risks
+    /// duplicates.
+    func save() async {
+        guard !connection.isCheckpointing, needsSaving, let update = current?.takeUnsaved(),
+            let progress = current?.progress
+        else { return }
+        let began = ContinuousClock.now
+        do {
+            try await ledger.save(update, of: progress)
+            (savedAt, unsavedEvents) = (.now, 0)
+            monitor.setWarning("progress", nil)
+        } catch {
+            current?.restore(update)
+            guard !Task.isCancelled else { return }
+            // Attempts that time out must leave most of the time to deliveries.
+            retryAt = .now + Self.saveInterval + began.duration(to: .now) * 4
+            monitor.setWarning("progress", "cannot store the progress: \(describe(error))")
+        }
+    }
+
+    private var needsSaving: Bool {
+        current?.needsSaving == true || .now > savedAt + Self.cursorInterval
+    }
+}

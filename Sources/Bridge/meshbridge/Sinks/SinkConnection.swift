@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import MeshClient
+
+/// Opens a sink on demand, closes it after an error, and reports the gaps that it finds.
+actor SinkConnection {
+    private static let keepAliveInterval = Duration.milliseconds(750)
+
+    private let sink: any Sink
+    private let monitor: Monitor
+    private var isOpen = false
+    private var nextKeepAlive = ContinuousClock.now
+    private var unreportedGap: DataGap?
+
+    /// Whether the progress is at the target, so that a new connection must start from it.
+    nonisolated var isCheckpointing: Bool { sink is any CheckpointingSink }
+    var window: SendWindow { get async { await sink.window } }
+
+    init(_ sink: any Sink, monitor: Monitor) {
+        self.sink = sink
+        self.monitor = monitor
+    }
+
+    func open() async throws {
+        guard !isOpen else { return }
+        try await reportGap()
+        isOpen = true
+        try await closingOnError { try await sink.open() }
+        monitor.markConnected()
+    }
+
+    func close() async {
+        if exchange(&isOpen, with: false) { await sink.close() }
+    }
+
+    /// Calls that come too soon after another do nothing.
+    func keepAlive() async throws {
+        try await open()
+        guard ContinuousClock.now >= nextKeepAlive else { return }
+        nextKeepAlive = .now + Self.keepAliveInterval
+        try await closingOnError { try await sink.keepAlive() }
+    }
+
+    /// Returns the outcomes, and the error that closed the connection, if any.
+    func send(_ deliveries: [Delivery]) async -> (report: SendReport, failure: (any Error)?) {
+        var report = SendReport(count: deliveries.count)
+        do {
+            try await open()
+            try await closingOnError { try await sink.send(deliveries, report: &report) }
+            return (report, nil)
+        } catch { return (report, error) }
+    }
+
+    /// Nil unless the sink is checkpointing.
+    func loadProgress() async throws -> FeedProgress? {
+        try await closingOnError { try await (sink as? any CheckpointingSink)?.loadProgress() }
+    }
+
+    func commit(_ update: FeedProgressUpdate, of progress: FeedProgress) async throws {
+        guard let sink = sink as? any CheckpointingSink else { return }
+        try await closingOnError { try await sink.commit(update, of: progress) }
+    }
+
+    func releaseLocks() async throws {
+        guard let sink = sink as? any CheckpointingSink else { return }
+        try await closingOnError { try await sink.releaseLocks() }
+    }
+
+    private func closingOnError<Value: Sendable>(_ call: () async throws -> Value) async throws
+        -> Value
+    {
+        do { return try await call() } catch {
+            await close()
+            if let gap = error as? DataGap { unreportedGap = gap }
+            try await reportGap()
+            throw error
+        }
+    }
+
+    private func reportGap() async throws {
+        guard let gap = unreportedGap else { return }
+        try await monitor.reportGap(gap.description)
+        unreportedGap = nil
+    }
+}

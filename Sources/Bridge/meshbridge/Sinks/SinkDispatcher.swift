@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import MeshClient
+
+/// Carries out the steps of a `DeliveryQueue`, and passes operators' requests to it.
+actor SinkDispatcher {
+    private static let pollInterval = Duration.milliseconds(250)
+    /// Shorter back-pressure is normal, and the status does not show it.
+    private static let deferralGrace = Duration.seconds(1)
+    private static let screenInterval = Duration.seconds(1)
+    /// This exceeds the batches that socket buffers hold during a stall.
+    private static let screenedBatches = 32
+
+    private let connection: SinkConnection
+    private let letters: SinkLetters
+    private let progress: ProgressStore
+    private let monitor: Monitor
+    private let screen: ErasureScreen
+    private let epoch = ContinuousClock.now
+    private var queue = DeliveryQueue()
+    private var announcedPause: String?
+    /// The ids of the batch's dead letters, in case it restarts from the target's progress.
+    private var filed: Set<String> = []
+    /// The event that the status names as blocking.
+    private var shown: Delivery?
+    private var isWaitShown = false
+    /// The start of the stall, or the last check for erasures during it.
+    private var unscreenedSince: Duration?
+    private var erased = (removals: Removals(), batchesLeft: 0)
+
+    init(
+        _ connection: SinkConnection, letters: SinkLetters, progress: ProgressStore,
+        screen: ErasureScreen, monitor: Monitor
+    ) {
+        self.connection = connection
+        self.letters = letters
+        self.progress = progress
+        self.screen = screen
+        self.monitor = monitor
+    }
+
+    private var now: Duration { epoch.duration(to: .now) }
+
+    func load(_ deliveries: [Delivery]) {
+        queue.load(filed.isEmpty ? deliveries : deliveries.filter { !filed.contains($0.id) })
+        guard erased.batchesLeft > 0 else { return }
+        erased.batchesLeft -= 1
+        dropErased()
+    }
+
+    /// Call this once the progress has passed the batch.
+    func finishBatch() async throws {
+        filed = []
+        for delivery in queue.redeemed { try await letters.store.remove(delivery.event.letterID) }
+        queue.load([])
+    }
+
+    /// Keeps the connection alive between batches.
+    func idle() async throws {
+        do { try await connection.keepAlive() } catch {
+            unscreenedSince = unscreenedSince ?? now
+            throw error
+        }
+    }
+
+    /// Extends the batch after `drain` has returned false.
+    func append(_ deliveries: [Delivery], removals: Removals) {
+        queue.drop(at: now) { removals.covers($0.event) }
+        queue.append(deliveries)
+    }
+
+    /// Returns true when every delivery is confirmed or a dead letter, and false to ask for more
+    /// deliveries. After an error, another call continues with the remaining ones.
+    func drain() async throws -> Bool {
+        do {
+            while try await performStep() {
+                try Task.checkCancellation()
+                if queue.wantsMore { return false }
+            }
+            clearStall()
+            return true
+        } catch {
+            noteStall()
+            throw error
+        }
+    }
+
+    /// Returns false if the batch is done.
+    private func performStep() async throws -> Bool {
+        await applyRequests()
+        switch queue.step(at: now) {
+        case .done: return false
+        case .file(let delivery, let reason):
+            try await letters.add(delivery, reason: reason)
+            queue.finishFiling()
+            filed.insert(delivery.id)
+            // Many letters take longer than a heartbeat.
+            try await connection.keepAlive()
+        case .send where monitor.isPausedByOperator, .halted: try await wait(Self.pollInterval)
+        case .wait(let delay): try await wait(min(delay, Self.pollInterval))
+        case .send: try await send()
+        }
+        return true
+    }
+
+    private func applyRequests() async {
+        if let shown, monitor.takeSkip() {
+            queue.skip(shown, at: now)
+            clearStall()
+        } else if announcedPause != nil, !monitor.isPaused {
+            queue.resume()
+            await renewCredentials()
+        }
+        guard queue.pauseReason != announcedPause else { return }
+        announcedPause = queue.pauseReason
+        if let announcedPause { monitor.pause(announcedPause) } else { monitor.endPause() }
+    }
+
+    private func send() async throws {
+        if shown != nil, announcedPause != nil { await renewCredentials() }
+        try await connection.open()
+        if await !letters.containsAll(queue.recallable) { queue.forgetLetters() }
+        if let since = unscreenedSince, now - since >= Self.screenInterval {
+            unscreenedSince = nil
+            if let removals = await screen.latest() { erased = (removals, Self.screenedBatches) }
+            dropErased()
+            guard case .send = queue.step(at: now) else { return }
+        }
+        let window = await connection.window
+        let (report, failure) = await connection.send(queue.beginSend(window))
+        // The outcomes may belong to a transaction that was rolled back.
+        let isVoid = failure != nil && connection.isCheckpointing
+        queue.finishSend(
+            isVoid ? SendReport(count: 0) : report, at: now, jitter: .random(in: 0...1))
+        let hasProgress = !isVoid && report.hasProgress
+        if hasProgress {
+            unscreenedSince = nil
+            clearStall()
+            // A checkpointing sink that failed earlier may fail again before its commit.
+            if exchange(&isWaitShown, with: false) || !connection.isCheckpointing,
+                queue.blocking != nil, queue.pauseReason == nil
+            {
+                monitor.markRunning()
+            }
+        }
+        guard let failure else { return }
+        guard hasProgress, !(failure is Standby), !Task.isCancelled else { throw failure }
+        // Some brokers disconnect after each refusal. That needs no back-off.
+        Log.warning(monitor.name, "reconnecting: \(describe(failure))")
+    }
+
+    private func wait(_ delay: Duration) async throws {
+        noteStall()
+        if let (reason, since) = queue.deferral, now - since >= Self.deferralGrace {
+            monitor.markWaiting(reason)
+            isWaitShown = true
+        }
+        try await connection.releaseLocks()
+        try await connection.keepAlive()
+        await progress.saveIfDue()
+        await letters.maintain()
+        try await Task.sleep(for: delay)
+    }
+
+    /// A sink reads its secrets when it connects. A checkpointing one fails if they are wrong.
+    private func renewCredentials() async {
+        if !connection.isCheckpointing { await connection.close() }
+    }
+
+    private func dropErased() {
+        let removals = erased.removals
+        if !removals.isEmpty { queue.drop(at: now) { removals.covers($0.event) } }
+    }
+
+    private func noteStall() {
+        shown = queue.blocking
+        monitor.setBlocking(shown?.event.id, subject: shown?.partitionKey)
+        unscreenedSince = unscreenedSince ?? now
+    }
+
+    private func clearStall() {
+        if shown.take() != nil { monitor.setBlocking(nil, subject: nil) }
+    }
+}

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import MeshClient
+
+/// Keeps a sink's dead letters in step with its erasure receipts.
+actor SinkLetters {
+    private static let maintenanceInterval = Duration.seconds(2)
+
+    let store: DeadLetters<FeedEvent>
+    let receipts: ErasureReceipts
+    private let monitor: Monitor
+    private var nextMaintenance = ContinuousClock.now
+    private var isFull = false
+
+    init(filter: FeedFilter, mesh: MeshSession, monitor: Monitor) {
+        store = DeadLetters(mesh: mesh, monitor: monitor, ack: nil)
+        receipts = ErasureReceipts(filter: filter, mesh: mesh, monitor: monitor)
+        self.monitor = monitor
+    }
+
+    func add(_ delivery: Delivery, reason: String) async throws {
+        let event = delivery.event
+        try await receipts.markRefused(event)
+        do {
+            try await store.add(
+                event, id: event.letterID, subject: delivery.partitionKey, reason: reason)
+        } catch {
+            isFull = error is DeadLettersFull
+            throw error
+        }
+    }
+
+    /// True once after a letter has found no room.
+    func takeIsFull() -> Bool { exchange(&isFull, with: false) }
+
+    func containsAll(_ deliveries: [Delivery]) async -> Bool {
+        for delivery in deliveries where await !store.contains(delivery.event.letterID) {
+            return false
+        }
+        return true
+    }
+
+    /// Serves discards and erasures while the sink cannot send.
+    func maintain() async {
+        let began = ContinuousClock.now
+        guard began >= nextMaintenance else { return }
+        do {
+            try await store.load()
+            // Listing many letters takes long.
+            nextMaintenance = .now + Self.maintenanceInterval + began.duration(to: .now) * 20
+        } catch {
+            guard !Task.isCancelled else { return }
+            Log.warning(monitor.name, "cannot read the dead letters: \(describe(error))")
+            nextMaintenance = .now + .seconds(30)
+        }
+    }
+}
+
+extension FeedEvent {
+    var letterID: String { Fingerprint.of([id, "\(type)"]) }
+}

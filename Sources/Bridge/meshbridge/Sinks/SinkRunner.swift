@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import MeshClient
+import Synchronization
+
+/// Delivers the feed to one sink, a batch at a time.
+///
+/// A batch and the feed's connection outlast failures of the target, and a failure of the feed
+/// takes effect after the batch. Only a checkpointing sink starts again from its stored progress.
+final class SinkRunner: Sendable {
+    private static let lagInterval = Duration.seconds(5)
+
+    private let namespaces: [String]
+    private let skippedOrigins: Set<String>
+    private let mesh: MeshSession
+    private let monitor: Monitor
+    private let connection: SinkConnection
+    private let progress: ProgressStore
+    private let letters: SinkLetters
+    private let dispatcher: SinkDispatcher
+    private let replayer: EventReplayer
+    private let isCaughtUp = Mutex(false)
+
+    init(
+        _ sink: any Sink, filter: FeedFilter, skippedOrigins: Set<String>, mesh: MeshSession,
+        monitor: Monitor
+    ) {
+        namespaces = filter.namespaces
+        self.skippedOrigins = skippedOrigins
+        self.mesh = mesh
+        self.monitor = monitor
+        connection = SinkConnection(sink, monitor: monitor)
+        progress = ProgressStore(
+            filter: filter, connection: connection, mesh: mesh, monitor: monitor)
+        letters = SinkLetters(filter: filter, mesh: mesh, monitor: monitor)
+        dispatcher = SinkDispatcher(
+            connection, letters: letters, progress: progress,
+            screen: ErasureScreen(filter: filter, mesh: mesh, monitor: monitor),
+            monitor: monitor)
+        replayer = EventReplayer(
+            connection, letters: letters, progress: progress, mesh: mesh, monitor: monitor)
+    }
+
+    func run() async throws {
+        try await withThrowingTaskGroup { group in
+            defer { group.cancelAll() }
+            group.addTask { await self.measureLag() }
+            group.addTask { await self.letters.receipts.run() }
+            try await monitor.retrying {
+                do { try await attempt() } catch {
+                    isCaughtUp.withLock { $0 = false }
+                    if error is Standby { await progress.forget() }
+                    // This task may be cancelled, but a new one is not.
+                    await Task {
+                        await progress.save()
+                        await connection.close()
+                    }.value
+                    throw error
+                }
+            }
+        }
+    }
+
+    private func attempt() async throws {
+        try await mesh.require(namespaces)
+        try await progress.prepare()
+        try await letters.store.load()
+        try await connection.open()
+        try await progress.load()
+        while let start = await progress.current {
+            letters.receipts.load(start.progress)
+            var planner = DeliveryPlanner(skippedOrigins: skippedOrigins)
+            var hasPage = false
+            try await SinkFeed(site: mesh.site, monitor: monitor).follow(from: start) {
+                batch, buffer in
+                if batch.progress != nil {
+                    try await deliver(batch, from: buffer, planner: &planner)
+                    hasPage = true
+                }
+                await progress.saveIfDue()
+                try await retryingInPlace {
+                    if batch.events.isEmpty { try await dispatcher.idle() }
+                    try await replayer.serveRequests(planner)
+                }
+                if hasPage, batch.progress == nil { monitor.markRunning() }
+            }
+        }
+    }
+
+    private func deliver(
+        _ batch: PageBatch, from buffer: PageBuffer, planner: inout DeliveryPlanner
+    )
+        async throws
+    {
+        var batch = batch
+        let deliveries = try await plan(batch, with: &planner)
+        var count = deliveries.count
+        if count > 0 {
+            isCaughtUp.withLock { $0 = false }
+            await progress.saveIfDue(beforeSending: count)
+            await dispatcher.load(deliveries)
+            while try await !drain(planner) {
+                let later = buffer.take()
+                let more = try await plan(later, with: &planner)
+                await dispatcher.append(more, removals: Removals(planner.removals))
+                batch.extendProgress(through: later)
+                count += more.count
+            }
+        }
+        try await finish(batch, events: count)
+    }
+
+    private func plan(_ batch: PageBatch, with planner: inout DeliveryPlanner) async throws
+        -> [Delivery]
+    {
+        let deliveries = planner.deliveries(for: batch.events)
+        for removal in planner.removals {
+            try await retryingInPlace { try await letters.store.erase(removal) }
+        }
+        return deliveries
+    }
+
+    private func drain(_ planner: DeliveryPlanner) async throws -> Bool {
+        var isDone = false
+        try await retryingInPlace {
+            if await letters.takeIsFull() { try await replayer.serveRequests(planner) }
+            isDone = try await dispatcher.drain()
+        }
+        return isDone
+    }
+
+    private func finish(_ batch: PageBatch, events: Int) async throws {
+        guard let update = batch.progress else { return }
+        if let gap = batch.gap { try await retryingInPlace { try await monitor.reportGap(gap) } }
+        try await progress.advance(by: update, events: events, isCaughtUp: batch.isCaughtUp)
+        if events > 0 { try await retryingInPlace { try await dispatcher.finishBatch() } }
+        letters.receipts.advance(by: update)
+        isCaughtUp.withLock {
+            $0 = batch.isCaughtUp
+            if batch.isCaughtUp { monitor.setLag(events: 0, age: nil) }
+        }
+        monitor.setMissing(batch.missing)
+        monitor.markRunning(events: events)
+    }
+
+    /// Repeats `work` without leaving the feed, whose next connection would restart every reset.
+    private func retryingInPlace(_ work: () async throws -> Void) async throws {
+        if connection.isCheckpointing { return try await work() }
+        let standby: Standby? = try await monitor.retrying {
+            do { try await work() } catch let standby as Standby { return standby } catch {
+                isCaughtUp.withLock { $0 = false }
+                await progress.saveIfDue()
+                await letters.maintain()
+                throw error
+            }
+            return nil
+        }
+        if let standby { throw standby }
+    }
+
+    private func measureLag() async {
+        var isFailing = false
+        while (try? await Task.sleep(for: Self.lagInterval)) != nil {
+            guard !isCaughtUp.withLock({ $0 }), let request = await progress.current?.request else {
+                continue
+            }
+            do {
+                let backlog = try await mesh.site.ask { try await $0.backlog(request) }
+                let age: Duration? = backlog.oldestMs.map { .milliseconds($0) }
+                isCaughtUp.withLock { if !$0 { monitor.setLag(events: backlog.events, age: age) } }
+                isFailing = false
+            } catch {
+                guard !Task.isCancelled, !exchange(&isFailing, with: true) else { continue }
+                Log.warning(monitor.name, "cannot measure the lag: \(describe(error))")
+            }
+        }
+    }
+}

@@ -1,0 +1,202 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The parts of the delivery model that do not depend on the target, tested with a webhook."""
+
+import json
+import signal
+import time
+import unittest
+
+from faults import SinkFaults, numbered
+from harness import eventually
+from harness.brokers import NatsServer
+from harness.brokers.nats import Client
+from receiver import Handler, WebhookFixture
+from suite import KILL_ROUNDS
+
+
+def subject(request):
+    return json.loads(request.body).get("subject")
+
+
+class Delivery(WebhookFixture, unittest.TestCase):
+    append, erase = SinkFaults.append, SinkFaults.erase
+
+    def start(self, *namespaces):
+        bridge = self.bridge(sinks={"out": self.sink(*namespaces)})
+        bridge.start()
+        return bridge
+
+    def control(self, action, *more):
+        self.first.ctl("bridge", action, f"{self.name}/out", *more)
+
+    def received(self):
+        """The last word of each event's type, and its key."""
+        events = map(json.loads, self.server.bodies.get(f"/{self.name}?a=b", []))
+        return [(event["type"].rpartition(".")[2], event.get("subject")) for event in events]
+
+    def assert_entries(self, keys):
+        eventually(lambda: ("appended", keys[-1]) in self.received(), "the last entry")
+        self.assertEqual([key for kind, key in self.received() if kind == "appended"], keys)
+
+    def answer(self, status, keys):
+        """Respond with a status to these keys. Return the growing list of those attempts."""
+        attempts = []
+
+        def respond(request):
+            if subject(request) not in keys:
+                return request.accept()
+            attempts.append(subject(request))
+            return request.reply(status)
+
+        self.server.respond = respond
+        return attempts
+
+    def wait_for_pause(self):
+        eventually(lambda: "in a row" in str(self.status("out").get("error")), "the pause")
+
+    def wait_until_gone(self, namespace, key):
+        path = f"/v1/records/{namespace}/{key}"
+        eventually(lambda: all(s.http("GET", path).status == 404 for s in self.servers), f"{key} to go", 60)
+
+    def test_pause_takes_back_the_first_letters_of_its_run(self):
+        orders, keys = self.namespace(self.name, "log"), numbered(30)
+        self.answer(400, keys)
+        self.append(orders, keys[:3])
+        self.start(orders)
+        self.dead_letters("out", 3)
+        self.append(orders, keys[3:])
+        self.wait_for_pause()
+        self.server.respond = Handler.accept
+        self.control("resume")
+        self.assert_entries(keys)
+        self.dead_letters("out", 0)
+
+    def test_resume_gets_past_bad_events(self):
+        orders, keys = self.namespace(self.name, "log"), numbered(12)
+        self.answer(400, keys)
+        self.append(orders, keys)
+        self.start(orders)
+        self.wait_for_pause()
+        self.append(orders, ["good"])
+        self.control("resume")
+        self.assert_entries(["good"])
+        self.dead_letters("out", 12)
+
+    @unittest.skipIf(KILL_ROUNDS == 1, "only with --long")
+    def test_later_good_event_ends_the_pause_without_an_operator(self):
+        orders, keys = self.namespace(self.name, "log"), numbered(12)
+        self.answer(400, keys)
+        self.append(orders, keys)
+        bridge = self.start(orders)
+        self.wait_for_pause()
+        self.append(orders, ["good"])
+        bridge.wait_for("running", "out")
+        self.assert_entries(["good"])
+        self.dead_letters("out", 12)
+
+    def test_skip_gets_past_an_event_that_breaks_the_connection(self):
+        orders = self.namespace(self.name, "log")
+        self.server.respond = lambda r: setattr(r, "close_connection", True) if subject(r) == "b" else r.accept()
+        self.append(orders, ["a", "b", "c"])
+        self.start(orders)
+        eventually(lambda: self.status("out").get("blocking"), "the blocking event")
+        self.control("skip")
+        self.assert_entries(["a", "c"])
+        self.assertEqual(self.dead_letters("out", 1)[0]["subject"], f"{orders}@all/b")
+
+    def test_outcomes_outlast_the_loss_of_the_feed(self):
+        orders = self.namespace(self.name, "log")
+        attempts = self.answer(503, ["b"])
+        self.append(orders, ["a", "b", "c"])
+        self.start(orders)
+        eventually(lambda: attempts, "the deferral")
+        self.first.stop(signal.SIGKILL)
+        self.server.respond = Handler.accept
+        self.put(orders, "d", 1)
+        self.assert_entries(["a", "b", "c", "d"])
+
+    def test_failures_of_the_target_do_not_restart_a_reset(self):
+        menu = self.namespace(self.name, "register")
+        self.append(menu, ["a", "b"])
+        bridge = self.start(menu)
+        eventually(lambda: bridge.metric("events_total", "out") == 2, "the first snapshot")
+        bridge.stop()
+        attempts = self.answer(503, ["b"])
+        bridge.settings["sinks"]["out"]["snapshot"] = "again"
+        bridge.start()
+        eventually(lambda: len(attempts) > 3, "the retries")
+        self.crash_target()
+        eventually(lambda: bridge.metric("failures_total", "out"), "a failure")
+        self.server.respond = Handler.accept
+        self.restart_target()
+        eventually(lambda: ("complete", None) in self.received(), "the end of the reset")
+        self.assertEqual(self.received()[2:], [("reset", None), ("updated", "a"), ("updated", "b"), ("complete", None)])
+
+    def test_entry_erased_while_it_is_held_is_not_sent(self):
+        orders = self.namespace(self.name, "log")
+        attempts = self.answer(503, ["a"])
+        self.append(orders, ["a", "held"])
+        self.start(orders)
+        eventually(lambda: attempts, "the deferral")
+        self.append(orders, ["buffered", "b"])
+        self.control("pause")
+        self.erase(orders, "held")
+        self.erase(orders, "buffered")
+        time.sleep(1)  # A shorter stall prompts no check.
+        self.server.respond = Handler.accept
+        self.control("resume")
+        self.assert_entries(["a", "b"])
+
+    def test_replay_delivers_what_expired_and_drops_what_was_replaced(self):
+        orders, menu = self.namespace(self.name, "log"), self.namespace(f"{self.name}-menu", "register")
+        self.answer(400, ["order", "hold", "replaced", "deleted"])
+        bridge = self.start(orders, menu)
+        self.append(orders, ["order"])
+        self.append(menu, ["replaced", "deleted"])
+        self.dead_letters("out", 3)
+        self.server.respond = lambda r: r.reply(400) if b"on hold" in r.body else r.accept()
+        self.first.http("PUT", f"/v1/records/{menu}/hold?ttl=3s", "on hold")
+        self.first.ctl("namespace", "set", orders, "--retain=1s", f"--keys={self.mesh.keys}")
+        self.put(menu, "replaced", 2)
+        self.first.http("DELETE", f"/v1/records/{menu}/deleted")
+        self.dead_letters("out", 4)
+        self.wait_until_gone(orders, "order")
+        eventually(lambda: ("deleted", "hold") in self.received(), "the end of the hold")
+        before = len(self.received())
+        self.server.respond = Handler.accept
+        self.control("replay", "--all")
+        self.dead_letters("out", 0)
+        self.assertEqual(self.received()[before:], [("appended", "order"), ("updated", "hold"), ("deleted", "hold")])
+        self.assertEqual(bridge.logs[-1].read_text().count("dropped the dead letter"), 2)
+
+    def test_start_now_means_the_first_start_even_if_the_target_is_down(self):
+        orders, nats = self.namespace(self.name, "log"), NatsServer(self.sandbox)
+        self.append(orders, ["before"])
+        sink = {"type": "nats", "url": f"nats://127.0.0.1:{nats.port}", "stream": "NOW", "subject": "now.{key}"}
+        bridge = self.bridge(sinks={"out": sink | {"namespaces": orders, "start": "now"}})
+        bridge.start()
+        bridge.wait_for("retrying", "out")
+        self.append(orders, ["meanwhile"])
+        bridge.stop(signal.SIGKILL)
+        nats.start()
+        bridge.start()
+        bridge.wait_for("running", "out")
+        bridge.stop()
+        self.append(orders, ["after"])
+        bridge.start()
+        eventually(lambda: bridge.metric("events_total", "out"), "the last entry")
+        client = Client(nats.port)
+        with client.socket, client.reader:
+            self.assertEqual([json.loads(body)["subject"] for body in client.bodies("NOW")], ["meanwhile", "after"])
+
+    def test_kill_repeats_at_most_one_batch(self):
+        orders, keys = self.namespace(self.name, "log"), numbered(1600)
+        self.append(orders, keys[:800])
+        self.append(orders, keys[800:])
+        self.server.respond = lambda r: bridge.process.kill() if subject(r) == keys[-1] else r.accept()
+        bridge = self.start(orders)
+        bridge.process.wait(90)
+        self.server.respond = Handler.accept
+        bridge.start()
+        eventually(lambda: len(self.received()) >= len(keys), "the first repeat")
+        self.assertIn(self.received()[len(keys) - 1][1], keys[-1000:])

@@ -1,0 +1,180 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshAPI
+import MeshBridgeCore
+import Testing
+
+/// Runs a queue against a model target in simulated time. An event's id is its number.
+private struct Model {
+    var queue = DeliveryQueue()
+    var window = SendWindow.onePerScope
+    var scopes = 1
+    var now = Duration.zero
+    var offers = 0
+    var confirmed: [Int] = []
+    var letters: Set<Int> = []
+
+    mutating func load(_ numbers: Range<Int>) {
+        let events = numbers.map {
+            FeedEvent(type: .change, id: "\($0)", scope: "s\($0 % scopes)", namespace: "n")
+        }
+        queue.load(events.map { Delivery($0) })
+    }
+
+    /// Returns whether the batch was done in time. A nil response loses the connection.
+    @discardableResult
+    mutating func run(seconds: Int, target: (Int, Duration) -> DeliveryOutcome?) -> Bool {
+        let end = now + .seconds(seconds)
+        while now < end {
+            switch queue.step(at: now) {
+            case .done:
+                letters.subtract(queue.redeemed.map { Int($0.id)! })
+                return true
+            case .halted: now = end
+            case .wait(let delay): now = min(now + delay, end)
+            case .file(let delivery, _):
+                letters.insert(Int(delivery.id)!)
+                queue.finishFiling()
+            case .send: send(to: target)
+            }
+        }
+        return false
+    }
+
+    private mutating func send(to target: (Int, Duration) -> DeliveryOutcome?) {
+        let numbers = queue.beginSend(window).map { Int($0.id)! }
+        var report = SendReport(count: numbers.count)
+        offers += numbers.count
+        for (position, number) in numbers.enumerated() {
+            guard let outcome = target(number, now) else { break }
+            report.outcomes[position] = outcome
+            if outcome == .confirmed { confirmed.append(number) }
+            if case .deferred = outcome, window == .batch { break }
+        }
+        now += .milliseconds(1)
+        queue.finishSend(report, at: now, jitter: 0.5)
+    }
+}
+
+@Suite struct DeliveryQueueTests {
+    private static let windows: [SendWindow] = [.batch, .onePerScope]
+
+    @Test func `every event is confirmed once and in order, or is a dead letter`() {
+        for seed in UInt64(0)..<100 {
+            var state = seed
+            func random(_ bound: Int) -> Int {
+                state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
+                return Int(state >> 33) % bound
+            }
+            var model = Model(window: Self.windows[random(2)], scopes: 1 + random(4))
+            let bad = Set((0..<random(6)).flatMap { _ in (random(200)..<200).prefix(random(25)) })
+            var next = 0
+            while next < 200 {
+                let batch = (next..<200).prefix(1 + random(60))
+                model.load(batch)
+                next = batch.upperBound
+                for _ in 0..<20 {
+                    let isDone = model.run(seconds: 600) { number, _ in
+                        switch random(10) {
+                        case 0: nil
+                        case 1, 2: .deferred("full")
+                        default: bad.contains(number) ? .refused("bad") : .confirmed
+                        }
+                    }
+                    if isDone { break }
+                    model.queue.resume()
+                }
+            }
+            #expect(model.letters == bad, "seed \(seed)")
+            for scope in 0..<model.scopes {
+                let expected = (0..<200).filter { $0 % model.scopes == scope && !bad.contains($0) }
+                let arrived = model.confirmed.filter { $0 % model.scopes == scope }
+                #expect(arrived == expected, "seed \(seed)")
+            }
+        }
+    }
+
+    @Test func `a slow consumer is neither starved nor flooded`() {
+        for window in Self.windows {
+            for rate in [1, 20, 500] {
+                var (model, backlog, last) = (Model(window: window), 0.0, Duration.zero)
+                model.load(0..<1000)
+                model.run(seconds: 1100 / rate + 1) { _, now in
+                    backlog = max(0, backlog - (now - last) / .seconds(1) * Double(rate))
+                    last = now
+                    guard backlog < 20 else { return .deferred("full") }
+                    backlog += 1
+                    return .confirmed
+                }
+                #expect(model.confirmed == Array(0..<1000), "\(window) at \(rate)/s")
+                #expect(model.offers < 5000, "\(window) at \(rate)/s")
+            }
+        }
+    }
+
+    @Test func `the wait that a target asks for is kept, up to an hour`() {
+        for (asked, waited) in [(120, 120), (1_000_000, 3600)] {
+            var model = Model()
+            model.load(0..<1)
+            model.run(seconds: 5000) { _, now in
+                now == .zero ? .deferred("busy", retryAfter: .seconds(asked)) : .confirmed
+            }
+            #expect(Int(model.now / .seconds(1)) == waited && model.offers == 2)
+        }
+    }
+
+    @Test func `a wrong secret leaves no dead letters and no disorder`() {
+        for window in Self.windows {
+            var model = Model(window: window)
+            for batch in [0..<1, 1..<4, 4..<200] {
+                model.load(batch)
+                model.run(seconds: 3600) { _, _ in .refused("bad signature") }
+            }
+            #expect(model.queue.pauseReason != nil && model.letters.count == 4)
+            model.run(seconds: 310) { _, _ in .confirmed }
+            #expect(model.confirmed == Array(0..<200))
+            #expect(model.queue.pauseReason == nil && model.letters.isEmpty)
+        }
+    }
+
+    @Test func `probes get past bad events without an operator`() {
+        var model = Model()
+        model.load(0..<40)
+        model.run(seconds: 600) { number, _ in number < 30 ? .refused("bad") : .confirmed }
+        #expect(model.letters == Set(0..<30) && model.confirmed == Array(30..<40))
+    }
+
+    @Test func `a premature resume does not empty the backlog`() {
+        var model = Model()
+        model.load(0..<100)
+        model.run(seconds: 1) { _, _ in .refused("bad") }
+        model.queue.resume()
+        model.run(seconds: 1) { _, _ in .refused("bad") }
+        #expect(model.letters == Set(0..<10) && model.queue.pauseReason != nil)
+    }
+
+    @Test func `a halt lasts until an operator ends it`() {
+        var model = Model()
+        model.load(0..<3)
+        model.run(seconds: 100_000) { _, _ in .halted("gone") }
+        #expect(model.offers == 1 && model.queue.pauseReason == "gone")
+        let (blocking, now) = (model.queue.blocking!, model.now)
+        model.queue.skip(blocking, at: now)
+        model.run(seconds: 1) { _, _ in .confirmed }
+        #expect(model.letters == [0] && model.confirmed == [1, 2])
+    }
+
+    @Test func `a retraction removes the earlier entries of its batch`() {
+        func event(_ type: FeedEvent.Kind, sequence: UInt64) -> FeedEvent {
+            var event = FeedEvent(type: type, id: "\(type)\(sequence)", scope: "s", namespace: "n")
+            (event.author, event.life, event.sequence) = ("a", "1", sequence)
+            return event
+        }
+        var planner = DeliveryPlanner(skippedOrigins: [])
+        let deliveries = planner.deliveries(for: [
+            event(.change, sequence: 1), event(.change, sequence: 2),
+            event(.retraction, sequence: 1),
+        ])
+        #expect(deliveries.map(\.id) == ["change1", "retraction1"])
+    }
+}
