@@ -5,13 +5,15 @@ import json
 import signal
 import unittest
 
+import faults
 import psycopg
 import suite
 from harness import eventually
 from harness.brokers import Postgres
+from harness.brokers.servers import PASSWORD
 
 
-class PostgresTests(suite.ExactlyOnceSuite, unittest.TestCase):
+class PostgresFixture(suite.Fixture):
     @classmethod
     def start_target(cls):
         cls.server = Postgres(cls.sandbox, cls.tls)
@@ -33,23 +35,102 @@ class PostgresTests(suite.ExactlyOnceSuite, unittest.TestCase):
     def table(self):
         return f'{self.name}."the ""records"""'
 
-    def events(self):
+    def rows(self, columns, order="key"):
         try:
-            rows = self.sql(f"SELECT id, namespace, key, value, raw, content_type FROM {self.table}")
-        except psycopg.errors.UndefinedTable:
+            return self.sql(f"SELECT {columns} FROM {self.table} ORDER BY {order}")
+        except (psycopg.errors.UndefinedTable, psycopg.errors.UndefinedColumn):
             return []
+
+    def deny(self, sink):
+        self.sql(f"CREATE ROLE {self.name} LOGIN PASSWORD '{PASSWORD}'")
+        sink["username"] = self.name
+        return lambda: self.sql(f"GRANT USAGE, CREATE ON SCHEMA {self.name} TO {self.name}")
+
+    def start_sinks(self, name=None, **sinks):
+        bridge = self.bridge(name, sinks=sinks)
+        bridge.start()
+        for sink in sinks:
+            bridge.wait_for("running", sink)
+        return bridge
+
+
+class PostgresTests(PostgresFixture, faults.SinkFaults, suite.ExactlyOnceSuite, unittest.TestCase):
+    def events(self):
+        rows = self.rows("id, namespace, key, value, raw, content_type", order="xmin::text::bigint, ctid")
         return [
             suite.Event(id, namespace, key, value if raw is None else json.loads(raw) if "json" in type else raw)
             for id, namespace, key, value, raw, type in rows
         ]
 
     def refuse_large(self, sink):
-        bridge = self.bridge(f"{self.name}-setup", sinks={"out": sink})
-        bridge.start()
-        bridge.wait_for("running", "out")
-        bridge.stop()
+        self.start_sinks(f"{self.name}-setup", out=sink).stop()
         self.sql(f"ALTER TABLE {self.table} ADD CONSTRAINT small CHECK (length(value::text) < 1000)")
         return lambda: self.sql(f"ALTER TABLE {self.table} DROP CONSTRAINT small")
+
+    def limit(self, sink, room):
+        """A trigger raises the error of a full disk."""
+        self.start_sinks(f"{self.name}-setup", out=sink).stop()
+        self.sql(f"""
+            CREATE TABLE {self.name}.quota AS SELECT {room} AS room;
+            CREATE FUNCTION {self.name}.enforce() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+                IF (SELECT count(*) FROM {self.table}) > (SELECT room FROM {self.name}.quota) THEN
+                    RAISE disk_full;
+                END IF;
+                RETURN NULL;
+            END $$;
+            CREATE TRIGGER quota AFTER INSERT ON {self.table} EXECUTE FUNCTION {self.name}.enforce()""")
+        return lambda: self.sql(f"UPDATE {self.name}.quota SET room = room + {room}")
+
+    def recreate(self, sink):
+        self.sql(f"DROP TABLE {self.table}")
+
+    def test_read_only_database_keeps_the_backlog(self):
+        def set_read_only(value):
+            self.sql(f"ALTER SYSTEM SET default_transaction_read_only = {value}")
+            self.sql("SELECT pg_reload_conf()")
+            self.assert_becomes(lambda: self.sql("SHOW transaction_read_only"), [(value,)])
+
+        orders, keys = self.namespace(self.name, "log"), faults.numbered(20)
+        bridge = self.start_sinks(out=self.sink(orders))
+        set_read_only("on")
+        try:
+            self.append(orders, keys)
+            self.assertIn("read-only", self.wait_for_error("out"))
+            self.assertIn("read-only", bridge.check().stdout)
+        finally:
+            set_read_only("off")
+        self.assert_delivered(bridge, keys)
+
+    def test_paused_sink_does_not_block_the_repair_of_its_table(self):
+        orders, keys = self.namespace(self.name, "log"), faults.numbered(30)
+        bridge = self.start_sinks(out=self.sink(orders))
+        self.sql(f"ALTER TABLE {self.table} ADD CONSTRAINT mistake CHECK (key < '{keys[5]}')")
+        self.append(orders, keys)
+        self.assertIn("mistake", self.wait_for_error("out"))
+        self.sql(f"SET lock_timeout = '30s'; ALTER TABLE {self.table} DROP CONSTRAINT mistake")
+        self.first.ctl("bridge", "resume", f"{self.name}/out")
+        self.assert_delivered(bridge, keys)
+
+    def test_missed_erasure_spares_a_later_entry_of_the_key(self):
+        orders = self.namespace(self.name, "log")
+        self.put(orders, "order", "personal")
+        bridge = self.start_sinks(out=self.sink(orders))
+        self.assert_becomes(lambda: self.rows("value"), [("personal",)])
+        bridge.stop()
+        self.erase(orders, "order")
+        self.put(orders, "order", "later")
+        bridge.start()
+        self.assert_becomes(lambda: self.rows("value"), [("later",)])
+
+    def test_fenced_transaction_is_not_committed(self):
+        orders = self.namespace(self.name, "log")
+        bridge = self.start_sinks(out=self.sink(orders))
+        self.sql(f"""
+            ALTER TABLE {self.table} ADD attempt serial;
+            UPDATE {self.name}.meshbridge_sinks SET epoch = epoch + 1""")
+        self.put(orders, "order", 1)
+        self.assert_becomes(lambda: self.rows("key, attempt"), [("order", 2)])
+        self.assertIn("another bridge has taken over", bridge.logs[-1].read_text())
 
     def test_new_snapshot_repairs_the_table_and_keeps_log_entries(self):
         menu, orders = self.namespace(self.name, "register"), self.namespace(f"{self.name}-log", "log")

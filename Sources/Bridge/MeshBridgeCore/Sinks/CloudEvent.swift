@@ -89,13 +89,13 @@ enum CloudEventType: String {
     }
 }
 
-enum MediaType {
+package enum MediaType {
     /// The type without parameters, in lower case.
     static func essence(_ type: String) -> String {
         String(decoding: type.utf8.prefix { $0 != 0x3b && $0 != 0x20 }, as: UTF8.self).lowercased()
     }
 
-    static func isJSON(_ type: String) -> Bool {
+    package static func isJSON(_ type: String) -> Bool {
         if type == "application/json" { return true }
         let essence = essence(type)
         return essence.hasSuffix("/json") || essence.hasSuffix("+json")

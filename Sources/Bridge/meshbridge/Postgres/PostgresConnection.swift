@@ -10,24 +10,30 @@ final class PostgresConnection {
         let description: String
 
         var isDataException: Bool { sqlState.hasPrefix("22") }
+        var isDivisionByZero: Bool { sqlState == "22012" }
+        var isViolation: Bool { sqlState.hasPrefix("23") }
 
         /// Whether the values are at fault: a data exception, a violated constraint, an exceeded
         /// limit, or an exception raised by a trigger.
         var refusesData: Bool { ["22", "23", "54", "P0"].contains(sqlState.prefix(2)) }
     }
 
-    private let handle: OpaquePointer
+    let handle: OpaquePointer
 
-    init(_ settings: PostgresSettings) throws {
-        let credentials = settings.credentials
+    convenience init(_ settings: PostgresSettings) throws {
+        try self.init(url: settings.url, credentials: settings.credentials)
+    }
+
+    init(url: String, credentials: Credentials, replication: String? = nil) throws {
         // The URL overrides what precedes it, and is overridden by what follows.
         let options: KeyValuePairs<String, String?> = [
             "application_name": "meshbridge", "connect_timeout": "10", "keepalives_idle": "20",
             "keepalives_interval": "5", "tcp_user_timeout": "60000",
-            "sslmode": credentials.caFile.map { _ in "verify-full" }, "dbname": settings.url,
+            "sslmode": credentials.caFile.map { _ in "verify-full" }, "dbname": url,
             "client_encoding": "UTF8", "user": credentials.username,
             "password": try credentials.password(), "sslrootcert": credentials.caFile,
             "sslcert": credentials.identity?.certificate, "sslkey": credentials.identity?.key,
+            "replication": replication,
         ]
         let handle = Arena.with { arena in
             PQconnectdbParams(
@@ -68,7 +74,7 @@ final class PostgresConnection {
         try query(sql, parameters.map { Array($0.utf8) })
     }
 
-    private func rows(of result: OpaquePointer?) throws -> [[String]] {
+    func rows(of result: OpaquePointer?) throws -> [[String]] {
         defer { PQclear(result) }
         guard [PGRES_COMMAND_OK, PGRES_TUPLES_OK].contains(PQresultStatus(result)) else {
             func field(_ code: Unicode.Scalar) -> String? {

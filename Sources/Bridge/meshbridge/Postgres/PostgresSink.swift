@@ -8,15 +8,21 @@ import MeshClient
 /// An advisory lock elects one bridge. An epoch fences an earlier one that has lost the lock
 /// without noticing.
 actor PostgresSink: CheckpointingSink {
+    private struct Session {
+        let pipeline: PostgresPipeline
+        var progress: PostgresProgress
+        /// By namespace.
+        var tables: [String: PostgresTable] = [:]
+    }
+
     private let executor = BlockingExecutor("postgres")
     nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
     private let settings: PostgresSettings
     private let namespaces: [String]
     private let owner: String
-    private var current: PostgresConnection?
-    private var epoch = ""
-    private var isInTransaction = false
+    private var current: Session?
+    private var namespacesWithReportedMisfits: Set<String> = []
 
     init(_ settings: PostgresSettings, namespaces: [String], owner: String) {
         self.settings = settings
@@ -24,116 +30,91 @@ actor PostgresSink: CheckpointingSink {
         self.owner = owner
     }
 
-    private var connection: PostgresConnection { get throws { try current.orClosed() } }
-    private var sinksTable: String { qualified("meshbridge_sinks") }
-    private var progressTable: String { qualified("meshbridge_progress") }
+    var window: SendWindow { .batch }
 
-    private func qualified(_ table: String) -> String {
-        [settings.schema, table].map(PostgresConnection.identifier).joined(separator: ".")
+    func check() async throws { try await connect().check() }
+    func keepAlive() throws { try current.orClosed().progress.requireSameTables() }
+    func close() { current = nil }
+
+    private func connect() async throws -> PostgresSchema {
+        let connection = try PostgresConnection(settings)
+        try await connection.requireOwnSession { try PostgresConnection(settings) }
+        return PostgresSchema(settings: settings, namespaces: namespaces, connection: connection)
     }
 
-    func check() throws { _ = try PostgresConnection(settings) }
-    func keepAlive() throws { try connection.requireConnected() }
-    func close() { (current, isInTransaction) = (nil, false) }
-
-    func open() throws {
-        let connection = try PostgresConnection(settings)
+    func open() async throws {
+        let schema = try await connect()
         // The server's keepalives release the lock of a bridge whose host has lost power.
-        try connection.run(
+        try schema.connection.run(
             """
             SET statement_timeout = '5min'; SET tcp_keepalives_idle = 20;
             SET tcp_keepalives_interval = 5; SET tcp_keepalives_count = 4
             """)
-        let isElected = try connection.query(
+        let isElected = try schema.connection.query(
             "SELECT pg_try_advisory_lock(hashtextextended($1::text, 0))",
-            text: "\(sinksTable) \(owner)")
+            text: "\(schema.sinksTable) \(owner)")
         guard isElected == [["t"]] else { throw Standby() }
-        current = connection
-        try connection.run("BEGIN; SELECT pg_advisory_xact_lock(hashtextextended('meshbridge', 0))")
-        try createTables()
-        try connection.run("COMMIT")
-    }
-
-    private func createTables() throws {
-        try create(sinksTable, columns: "sink text PRIMARY KEY, epoch bigint NOT NULL, cursor text")
-        try create(
-            progressTable,
-            columns: "sink text, scope text, name text, value text, PRIMARY KEY (sink, scope, name)"
-        )
-        for namespace in namespaces
-        where try create(qualified(settings.table(for: namespace)), columns: PostgresTable.columns)
-        {
-            // The progress may cover rows of a table that was dropped.
-            try connection.query(
-                """
-                UPDATE \(progressTable) SET value = ''
-                WHERE sink = $1::text AND scope = $2::text AND name = $3::text
-                """, text: owner, SinkProgress.filterScope, SinkProgress.snapshotEntry)
+        do { current = try prepare(schema) } catch let failure as PostgresConnection.Failure {
+            // If the check finds the cause, its message includes the remedy.
+            if (try? schema.connection.run("ROLLBACK")) != nil { try schema.check() }
+            throw failure
         }
     }
 
-    /// Returns false if the table exists. That case needs no permission to create tables.
-    @discardableResult
-    private func create(_ table: String, columns: String) throws -> Bool {
-        guard try connection.query("SELECT to_regclass($1::text) IS NULL", text: table) == [["t"]]
-        else { return false }
-        try connection.run("CREATE TABLE \(table) (\(columns))")
-        return true
-    }
-
-    func loadProgress() throws -> FeedProgress {
-        let row = try connection.query(
+    private func prepare(_ schema: PostgresSchema) throws -> Session {
+        let connection = schema.connection
+        // An ALTER TABLE that waits for a long query would hold up all other readers.
+        try connection.run(
             """
-            INSERT INTO \(sinksTable) AS s (sink, epoch) VALUES ($1::text, 1)
-            ON CONFLICT (sink) DO UPDATE SET epoch = s.epoch + 1 RETURNING epoch, cursor
-            """, text: owner
-        ).first
-        epoch = row?.first ?? ""
-        var progress = FeedProgress(cursor: row?.last)
-        let entries = try connection.query(
-            "SELECT scope, name, value FROM \(progressTable) WHERE sink = $1::text", text: owner)
-        for entry in entries { progress.scopes[entry[0], default: [:]][entry[1]] = entry[2] }
-        return progress
+            BEGIN; SELECT pg_advisory_xact_lock(hashtextextended('meshbridge', 0));
+            SET LOCAL lock_timeout = '2s'
+            """)
+        let created = try schema.create()
+        let progress = try PostgresProgress(schema: schema, owner: owner)
+        try progress.reconcile(createdTables: created)
+        try connection.run("COMMIT")
+        let pipeline = PostgresPipeline(connection)
+        let backfill = PostgresBackfill(schema: schema, progress: progress, pipeline: pipeline)
+        var session = Session(pipeline: pipeline, progress: progress)
+        for namespace in namespaces {
+            try backfill.run(namespace: namespace, reported: &namespacesWithReportedMisfits)
+            session.tables[namespace] = PostgresTable(
+                name: schema.table(for: namespace), columns: settings.columns,
+                pipeline: pipeline)
+        }
+        return session
     }
 
-    func write(_ deliveries: [Delivery]) throws -> [Rejection] {
-        try begin()
-        return try Dictionary(grouping: deliveries, by: \.event.namespace).flatMap {
-            try PostgresTable(name: qualified(settings.table(for: $0)), connection: connection)
-                .apply($1)
+    func loadProgress() throws -> FeedProgress { try (current?.progress.load()).orClosed() }
+
+    /// A full or read-only database throws, because a new connection may reach another primary.
+    func send(_ deliveries: [Delivery], report: inout SendReport) throws {
+        let session = try current.orClosed()
+        var outcomes = report.outcomes
+        let groups = Dictionary(grouping: deliveries.indices) { deliveries[$0].event.namespace }
+        for (namespace, indices) in groups {
+            // A replayed dead letter can be older than the settings.
+            guard let refusals = try session.tables[namespace]?.apply(deliveries, at: indices)
+            else {
+                let reason = "'\(namespace)' is not among the sink's namespaces"
+                for index in indices { outcomes[index] = .refused(reason) }
+                continue
+            }
+            for index in indices {
+                outcomes[index] = refusals[index].map { .refused($0) } ?? .confirmed
+            }
         }
+        // An error ends the whole transaction, so nothing is confirmed before this point.
+        report.outcomes = outcomes
     }
 
     func commit(_ update: FeedProgressUpdate, of progress: FeedProgress) throws {
-        try begin()
-        let entries = update.scopes.flatMap { scope, entries in entries.map { (scope, $0, $1) } }
-        let fenced = try connection.query(
-            """
-            WITH entries (scope, name, value) AS
-                (SELECT * FROM unnest($4::text[], $5::text[], $6::text[])),
-            removed AS (
-                DELETE FROM \(progressTable) WHERE sink = $1::text
-                AND (scope, name) IN (SELECT scope, name FROM entries WHERE value IS NULL)),
-            stored AS (
-                INSERT INTO \(progressTable) SELECT $1::text, * FROM entries WHERE value IS NOT NULL
-                ON CONFLICT (sink, scope, name) DO UPDATE SET value = excluded.value)
-            UPDATE \(sinksTable) SET cursor = $3::text
-            WHERE sink = $1::text AND epoch = $2::text::bigint RETURNING epoch
-            """,
-            [owner, epoch, update.cursor].map { Array($0.utf8) } + [
-                PostgresArray.text(entries) { $0.0 }, PostgresArray.text(entries) { $0.1 },
-                PostgresArray.text(entries) { $0.2 },
-            ]
-        ).isEmpty
-        if fenced { throw BridgeError("PostgreSQL: another bridge has taken over this sink") }
-        try connection.run("COMMIT")
-        isInTransaction = false
+        let session = try current.orClosed()
+        try session.progress.commit(update, in: session.pipeline)
     }
 
-    private func begin() throws {
-        guard !isInTransaction else { return }
-        // A deferred constraint would fail the commit, where no row can be blamed for it.
-        try connection.run("BEGIN; SET CONSTRAINTS ALL IMMEDIATE")
-        isInTransaction = true
+    func releaseLocks() throws {
+        guard let session = current, session.pipeline.isInTransaction else { return }
+        try session.progress.commit(nil, in: session.pipeline)
     }
 }

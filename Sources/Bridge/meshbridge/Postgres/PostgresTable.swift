@@ -4,140 +4,148 @@ import MeshBridgeCore
 import MeshClient
 
 /// A table of records: one row per key, or in a log one row per entry.
-struct PostgresTable {
-    static let columns = """
-        scope text COLLATE "C" NOT NULL, key text COLLATE "C" NOT NULL,
-        entry text COLLATE "C" NOT NULL, id text NOT NULL, namespace text NOT NULL, site text,
-        value jsonb, raw bytea, content_type text, etag text, siblings integer, author text,
-        life text, sequence bigint, written_at timestamptz, snapshot text,
-        PRIMARY KEY (scope, key, entry)
-        """
+final class PostgresTable {
+    private typealias Refusal = PostgresConnection.Failure
 
     /// Quoted, with its schema.
-    let name: String
-    let connection: PostgresConnection
+    private let name: String
+    private let columns: [TypedColumn]
+    private let pipeline: PostgresPipeline
+    /// Log entries take a plain INSERT, which is cheaper, until one of them is a repetition.
+    private var expectsNewEntries = true
 
-    /// Applies deliveries in order, within the connection's transaction.
-    func apply(_ deliveries: [Delivery]) throws -> [Rejection] {
-        var rejections: [Rejection] = []
-        var changes: [Delivery] = []
-        for delivery in deliveries {
-            switch delivery.event.type {
-            case .change: changes.append(delivery)
+    init(name: String, columns: [TypedColumn], pipeline: PostgresPipeline) {
+        (self.name, self.columns, self.pipeline) = (name, columns, pipeline)
+    }
+
+    /// Applies some of the deliveries in order, and returns the reasons for refusals by index.
+    func apply(_ deliveries: [Delivery], at indices: [Int]) throws -> [Int: String] {
+        var refusals: [Int: String] = [:]
+        var changes: [PostgresRow] = []
+        for index in indices {
+            switch deliveries[index].event.type {
+            case .change: changes.append(PostgresRow(deliveries[index], index: index))
             case .reset, .expiry: break
             case .complete, .retraction, .erasure:
-                rejections += try applyChanges(exchange(&changes, with: []))
-                rejections += try isolating([delivery]) { _ in try remove(after: delivery) }
+                try applyChanges(exchange(&changes, with: []), refusals: &refusals)
+                refusals[index] = try remove(after: deliveries[index])?.description
             }
         }
-        return try rejections + applyChanges(changes)
+        try applyChanges(changes, refusals: &refusals)
+        return refusals
     }
 
-    private func applyChanges(_ changes: [Delivery]) throws -> [Rejection] {
+    private func applyChanges(_ changes: [PostgresRow], refusals: inout [Int: String]) throws {
         // One statement cannot change a row twice. Keys are compared as bytes, not as Unicode.
-        var seen = Set<[UInt8]>()
-        let latest = changes.reversed().filter {
-            seen.insert(Array("\($0.entry) \($0.event.scope) \($0.event.key ?? "")".utf8)).inserted
+        var (keys, entries) = (Set<[UInt8]>(), Set<String>(minimumCapacity: changes.count))
+        let latest = changes.reversed().filter { row in
+            guard row.entry.isEmpty else { return entries.insert(row.entry).inserted }
+            return keys.insert(Array(row.primaryKey.joined(separator: " ").utf8)).inserted
         }.reversed()
-        let deletions = latest.filter { $0.event.deleted == true }
-        let values = latest.filter { $0.event.deleted != true }
-        return try isolating(deletions[...], run: delete) + isolating(values[...], run: store)
+        let deletions: [PostgresRow] = latest.filter { $0.event.deleted == true }
+        var values: [PostgresRow] = []
+        for row in latest where row.event.deleted != true {
+            do {
+                row.cells = try cells(of: row)
+                values.append(row)
+            } catch { refusals[row.index] = "\(error)" }
+        }
+        try isolate(deletions[...], refusals: &refusals) { try delete($0.map(\.primaryKey)) }
+        try isolate(values[...], refusals: &refusals, attempt: store)
     }
 
-    private func store(_ rows: ArraySlice<Delivery>) throws {
-        do { try upsert(rows, asJSON: true) } catch let failure as PostgresConnection.Failure
-            where rows.count == 1 && failure.isDataException
-        {
-            // jsonb cannot hold all JSON, such as \u0000. Such a value is stored as bytes.
-            try connection.run("ROLLBACK TO attempt")
-            try upsert(rows, asJSON: false)
+    private func cells(of row: PostgresRow) throws -> [String?] {
+        if columns.isEmpty { return [] }
+        let json = row.json.map { Array($0.utf8) }
+        return try TypedColumn.cells(of: columns, in: json).map { try $0.get() }
+    }
+
+    /// Attempts all rows at once. If values are refused, halves the rows to find the culprits.
+    private func isolate(
+        _ rows: ArraySlice<PostgresRow>, refusals: inout [Int: String],
+        attempt: (ArraySlice<PostgresRow>) throws -> Refusal?
+    ) throws {
+        guard let first = rows.first, let refusal = try attempt(rows) else { return }
+        if rows.count == 1 {
+            refusals[first.index] = refusal.description
+        } else {
+            try isolate(rows.prefix(rows.count / 2), refusals: &refusals, attempt: attempt)
+            try isolate(rows.dropFirst(rows.count / 2), refusals: &refusals, attempt: attempt)
         }
     }
 
-    /// Runs a statement for all rows. If values are refused, halves the rows to find the culprits.
-    private func isolating(
-        _ rows: ArraySlice<Delivery>, run: (ArraySlice<Delivery>) throws -> Void
-    ) throws -> [Rejection] {
-        guard let first = rows.first else { return [] }
-        try connection.run("SAVEPOINT attempt")
-        do {
-            try run(rows)
-            try connection.run("RELEASE attempt")
-            return []
-        } catch let failure as PostgresConnection.Failure where failure.refusesData {
-            try connection.run("ROLLBACK TO attempt; RELEASE attempt")
-            guard rows.count > 1 else { return [Rejection(first, reason: failure.description)] }
-            let half = rows.count / 2
-            return try isolating(rows.prefix(half), run: run)
-                + isolating(rows.dropFirst(half), run: run)
+    private func store(_ rows: ArraySlice<PostgresRow>) throws -> Refusal? {
+        let replaces = !expectsNewEntries || rows.contains { $0.entry.isEmpty }
+        let insert = PostgresRow.insert(rows, into: name, typed: columns, replaces: replaces)
+        guard let refusal = try pipeline.attempt(insert) else { return nil }
+        if !replaces, refusal.isViolation {
+            expectsNewEntries = false
+            return try store(rows)
         }
+        // jsonb cannot hold all JSON, such as \u0000. Only such a value is stored as bytes: a cast
+        // in a constraint fails with the same class of error, and must not be bypassed.
+        guard refusal.isDataException, rows.count == 1, let row = rows.first, let json = row.json,
+            try attempt("SELECT $1::text::jsonb IS NULL", text: json) != nil
+        else { return refusal }
+        row.json = nil
+        return try store(rows)
     }
 
-    private func primaryKeys(_ rows: ArraySlice<Delivery>) -> [[UInt8]] {
-        [
-            PostgresArray.text(rows) { $0.event.scope }, PostgresArray.text(rows) { $0.event.key },
-            PostgresArray.text(rows) { $0.entry },
-        ]
+    private func attempt(_ sql: String, text: String...) throws -> Refusal? {
+        try pipeline.attempt(PostgresStatement(sql: sql, parameters: text.map { Array($0.utf8) }))
     }
 
-    private func upsert(_ rows: ArraySlice<Delivery>, asJSON: Bool) throws {
-        func json(_ event: FeedEvent) -> String? { asJSON && event.isJSON ? event.text : nil }
-        let columns: [(name: String, type: String, value: (Delivery) -> String?)] = [
-            ("id", "text", \.event.id), ("namespace", "text", \.event.namespace),
-            ("site", "text", \.event.site), ("value", "jsonb", { json($0.event) }),
-            ("content_type", "text", \.event.contentType), ("etag", "text", \.event.etag),
-            ("siblings", "integer", { String($0.event.siblings ?? 0) }),
-            ("author", "text", \.event.author), ("life", "text", \.event.life),
-            ("sequence", "bigint", { $0.event.sequence.map { String($0) } }),
-            ("written_at", "timestamptz", { $0.event.writtenMs.flatMap(Timestamp.rfc3339) }),
-            ("snapshot", "text", \.snapshot),
-        ]
-        let names = ["raw"] + columns.map(\.name)
-        let list = "scope, key, entry, " + names.joined(separator: ", ")
-        let arrays = columns.indices.map { "$\($0 + 5)::text[]" }.joined(separator: ", ")
-        let casts = columns.map { "\($0.name)::\($0.type)" }.joined(separator: ", ")
-        let updates = names.map { "\($0) = excluded.\($0)" }.joined(separator: ", ")
-        let raw = PostgresArray.bytea(rows) { json($0.event) == nil ? $0.event.body : nil }
-        try connection.query(
-            """
-            INSERT INTO \(name) (\(list)) SELECT scope, key, entry, raw, \(casts)
-            FROM unnest($1::text[], $2::text[], $3::text[], $4::bytea[], \(arrays)) AS t (\(list))
-            ON CONFLICT (scope, key, entry) DO UPDATE SET \(updates)
-            """, primaryKeys(rows) + [raw] + columns.map { PostgresArray.text(rows, $0.value) })
-    }
-
-    private func delete(_ rows: ArraySlice<Delivery>) throws {
-        try connection.query(
-            """
+    private func delete(_ keys: [[String]]) throws -> Refusal? {
+        let sql = """
             DELETE FROM \(name) WHERE (scope, key, entry) IN
             (SELECT * FROM unnest($1::text[], $2::text[], $3::text[]))
-            """, primaryKeys(rows))
+            """
+        return try pipeline.attempt(.init(sql: sql, parameters: PostgresRow.keyArrays(keys)))
     }
 
-    /// Removes the states that a reset did not repeat, retracted log entries, or an erased key.
-    private func remove(after marker: Delivery) throws {
+    /// Removes the states that a reset did not repeat, retracted log entries, or erased records.
+    private func remove(after marker: Delivery) throws -> Refusal? {
         let event = marker.event
+        if event.type == .erasure { return try erase(event) }
         if event.type == .complete, let snapshot = marker.snapshot {
-            try connection.query(
+            return try attempt(
                 """
                 DELETE FROM \(name)
                 WHERE scope = $1::text AND entry = '' AND snapshot IS DISTINCT FROM $2::text
                 """, text: event.scope, snapshot)
-        } else if event.type == .erasure, let key = event.key {
-            try connection.query(
-                "DELETE FROM \(name) WHERE scope = $1::text AND key = $2::text", text: event.scope,
-                key)
-        } else if let author = event.author, let life = event.life, let last = event.sequence {
-            try connection.query(
-                """
-                DELETE FROM \(name) WHERE scope = $1::text AND entry <> '' AND author = $2::text
-                AND life = $3::text AND sequence > $4::text::numeric
-                """, text: event.scope, author, life, String(last))
         }
+        guard let author = event.author, let life = event.life, let last = event.sequence else {
+            return nil
+        }
+        return try attempt(
+            """
+            DELETE FROM \(name) WHERE scope = $1::text AND entry <> '' AND author = $2::text
+            AND life = $3::text AND sequence > $4::text::numeric
+            """, text: event.scope, author, life, String(last))
     }
-}
 
-extension Delivery {
-    /// Distinguishes the entries of a log that share a key.
-    fileprivate var entry: String { event.isLogEntry ? event.id : "" }
+    private func erase(_ event: FeedEvent) throws -> Refusal? {
+        let parameters = [event.scope] + (event.key.map { [$0] } ?? [])
+        let condition = "scope = $1::text" + (event.key == nil ? "" : " AND key = $2::text")
+        guard let erased = event.erased else {
+            // A server of release 0.2.0 names only the key.
+            guard let key = event.key else { return nil }
+            return try attempt("DELETE FROM \(name) WHERE \(condition)", text: event.scope, key)
+        }
+        let matcher = ErasureMatcher(erased)
+        let query = """
+            SELECT scope, key, entry, (extract(epoch FROM written_at) * 1000)::bigint, author, life,
+            sequence FROM \(name) WHERE \(condition)
+            """
+        var refusal: Refusal?
+        try pipeline.scan(query, text: parameters, pageSize: 2000) { rows in
+            let covered = rows.filter {
+                matcher.covers(
+                    key: $0[1], writtenMs: UInt64($0[3]), author: $0[4], life: $0[5],
+                    sequence: UInt64($0[6]))
+            }
+            if !covered.isEmpty { refusal = try delete(covered) ?? refusal }
+        }
+        return refusal
+    }
 }

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import MeshCore
+
+/// Fills new typed columns from the stored values, which include entries that the mesh has expired.
+struct PostgresBackfill {
+    let schema: PostgresSchema
+    let progress: PostgresProgress
+    let pipeline: PostgresPipeline
+
+    /// Fills the columns that the rows of a namespace lack, in one transaction.
+    ///
+    /// If values do not fit, it first throws `DataGap` and commits nothing, so that no crash can
+    /// leave a NULL unreported. `reported` remembers that for the next call.
+    func run(namespace: String, reported: inout Set<String>) throws {
+        let table = schema.table(for: namespace)
+        let marks = try schema.settings.columns.map { column in
+            try column.fingerprint + (schema.attribute(column.name, of: table)?.number ?? "")
+        }
+        let filled = try progress.filledColumns(of: namespace).split(separator: " ")
+            .map(String.init)
+        if filled == marks { return }
+        let columns = zip(schema.settings.columns, marks).filter { !filled.contains($1) }.map(\.0)
+        if !columns.isEmpty, let gap = try fill(columns, of: namespace),
+            reported.insert(namespace).inserted
+        {
+            throw gap
+        }
+        try progress.setFilledColumns(of: namespace, to: marks.joined(separator: " "))
+        try pipeline.commit(after: [])
+        reported.remove(namespace)
+    }
+
+    private func fill(_ columns: [TypedColumn], of namespace: String) throws -> DataGap? {
+        let table = schema.table(for: namespace)
+        let query = """
+            SELECT scope, key, entry, value, encode(raw, 'hex'), content_type FROM \(table)
+            WHERE namespace = $1::text
+            """
+        var misfitCount = 0
+        var example: String?
+        try pipeline.scan(query, text: [namespace], pageSize: 200) { rows in
+            let cells = rows.map { TypedColumn.cells(of: columns, in: Self.json(of: $0)) }
+            for case .failure(let error) in cells.joined() {
+                misfitCount += 1
+                example = example ?? error.description
+            }
+            let arrays = columns.indices.map { index in
+                PostgresArray.text(cells) { try? $0[index].get() }
+            }
+            try schema.connection.query(
+                Self.update(columns, of: table), PostgresRow.keyArrays(rows) + arrays)
+        }
+        return example.map {
+            DataGap("\(misfitCount) stored values stay NULL in new columns of \(table); \($0)")
+        }
+    }
+
+    private static func json(of row: [String]) -> [UInt8]? {
+        let (value, raw, contentType) = (row[3], row[4], row[5])
+        guard MediaType.isJSON(contentType) else { return nil }
+        return value.isEmpty ? Hex.decode(raw) : Array(value.utf8)
+    }
+
+    private static func update(_ columns: [TypedColumn], of table: String) -> String {
+        let inputs = (1...columns.count + 3).map { "unnest($\($0)::text[]) AS c\($0)" }
+        let assignments = zip(columns, 4...).map {
+            "\(PostgresConnection.identifier($0.name)) = new.c\($1)::\($0.type)"
+        }
+        return """
+            UPDATE \(table) AS t SET \(assignments.joined(separator: ", "))
+            FROM (SELECT \(inputs.joined(separator: ", "))) AS new
+            WHERE (t.scope, t.key, t.entry) = (new.c1, new.c2, new.c3)
+            """
+    }
+}

@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import MeshClient
+
+/// A sink's progress in the database, and notes on the tables and columns that it describes.
+///
+/// The notes are rows of the progress table under names that no sink can have. They therefore need
+/// no further privilege, and release 0.2.0 ignores them.
+struct PostgresProgress {
+    private static let creator = "#created"
+
+    private let schema: PostgresSchema
+    private let owner: String
+    private let identity: PostgresStatement
+    private let expectedIdentity: String
+    private var epoch = ""
+
+    private var connection: PostgresConnection { schema.connection }
+    private var noteOwner: String { "#tables/\(owner)" }
+
+    init(schema: PostgresSchema, owner: String) throws {
+        (self.schema, self.owner, identity) = (schema, owner, schema.identity)
+        expectedIdentity = try schema.connection.query(identity.sql, identity.parameters)
+            .joined().joined()
+    }
+
+    func requireSameTables() throws {
+        guard try connection.query(identity.sql, identity.parameters) == [[expectedIdentity]] else {
+            throw BridgeError("PostgreSQL: a table, a column or the session was replaced")
+        }
+    }
+
+    /// Requests a snapshot if a table is not the one whose rows the progress describes.
+    func reconcile(createdTables: [String]) throws {
+        // Restoring a dump renumbers all tables, and leaves rows and progress in agreement.
+        let database = try objectID(of: schema.progressTable) + "/"
+        for namespace in schema.namespaces {
+            let table = schema.table(for: namespace)
+            let current = try database + objectID(of: table)
+            let (own, creation) = (
+                [noteOwner, namespace, "table"], [Self.creator, table, "table"]
+            )
+            if createdTables.contains(table) { try setNote(creation, to: current) }
+            let known = try note(own)
+            if known == current { continue }
+            // Without a valid note of its own, a sink relies on the one that created the table.
+            if try known?.hasPrefix(database) == true || note(creation) == current {
+                try connection.query(
+                    """
+                    UPDATE \(schema.progressTable) SET value = ''
+                    WHERE sink = $1::text AND scope = $2::text AND name = $3::text
+                    """, text: owner, SinkProgress.filterScope, SinkProgress.snapshotEntry)
+            }
+            try setNote(own, to: current)
+        }
+    }
+
+    /// Identifies the typed columns that all rows of a namespace have.
+    func filledColumns(of namespace: String) throws -> String {
+        try note([noteOwner, namespace, "columns"]) ?? ""
+    }
+
+    func setFilledColumns(of namespace: String, to columns: String) throws {
+        try setNote([noteOwner, namespace, "columns"], to: columns)
+    }
+
+    private func objectID(of table: String) throws -> String {
+        try connection.query("SELECT $1::text::regclass::oid", text: table).joined().joined()
+    }
+
+    private func note(_ key: [String]) throws -> String? {
+        try connection.query(
+            """
+            SELECT value FROM \(schema.progressTable)
+            WHERE sink = $1::text AND scope = $2::text AND name = $3::text
+            """, key.map { Array($0.utf8) }
+        ).first?.first
+    }
+
+    private func setNote(_ key: [String], to value: String) throws {
+        try connection.query(
+            """
+            INSERT INTO \(schema.progressTable) VALUES ($1::text, $2::text, $3::text, $4::text)
+            ON CONFLICT (sink, scope, name) DO UPDATE SET value = excluded.value
+            """, (key + [value]).map { Array($0.utf8) })
+    }
+
+    /// Starts a new epoch, which fences any earlier bridge.
+    mutating func load() throws -> FeedProgress {
+        let row = try connection.query(
+            """
+            INSERT INTO \(schema.sinksTable) AS s (sink, epoch) VALUES ($1::text, 1)
+            ON CONFLICT (sink) DO UPDATE SET epoch = s.epoch + 1 RETURNING epoch, cursor
+            """, text: owner
+        ).first
+        epoch = row?.first ?? ""
+        var progress = FeedProgress(cursor: row?.last)
+        let entries = try connection.query(
+            "SELECT scope, name, value FROM \(schema.progressTable) WHERE sink = $1::text",
+            text: owner)
+        for entry in entries { progress.scopes[entry[0], default: [:]][entry[1]] = entry[2] }
+        return progress
+    }
+
+    /// Commits the pipeline's transaction, provided that the epoch and the tables are unchanged.
+    func commit(_ update: FeedProgressUpdate?, in pipeline: PostgresPipeline) throws {
+        // The COMMIT travels with this statement, so only an error can stop it.
+        let fence = PostgresStatement(
+            sql: """
+                WITH held AS (
+                    UPDATE \(schema.sinksTable) SET cursor = coalesce(($6::text[])[1], cursor)
+                    WHERE (\(identity.sql)) = $3::text AND sink = $4::text
+                    AND epoch = $5::text::bigint RETURNING epoch)
+                SELECT 1 / count(*) FROM held
+                """,
+            parameters: identity.parameters
+                + [expectedIdentity, owner, epoch].map { Array($0.utf8) }
+                + [PostgresArray.text([update]) { $0?.cursor }], isPrepared: true)
+        do {
+            try pipeline.commit(after: update.map { [fence, store($0)] } ?? [fence])
+        } catch let failure as PostgresConnection.Failure where failure.isDivisionByZero {
+            try connection.run("ROLLBACK")
+            try requireSameTables()
+            throw BridgeError("PostgreSQL: another bridge has taken over this sink")
+        }
+    }
+
+    private func store(_ update: FeedProgressUpdate) -> PostgresStatement {
+        let entries = update.scopes.flatMap { scope, entries in entries.map { (scope, $0, $1) } }
+        return PostgresStatement(
+            sql: """
+                WITH entries (scope, name, value) AS
+                    (SELECT * FROM unnest($2::text[], $3::text[], $4::text[])),
+                removed AS (
+                    DELETE FROM \(schema.progressTable) WHERE sink = $1::text
+                    AND (scope, name) IN (SELECT scope, name FROM entries WHERE value IS NULL))
+                INSERT INTO \(schema.progressTable)
+                SELECT $1::text, * FROM entries WHERE value IS NOT NULL
+                ON CONFLICT (sink, scope, name) DO UPDATE SET value = excluded.value
+                """,
+            parameters: [
+                Array(owner.utf8), PostgresArray.text(entries) { $0.0 },
+                PostgresArray.text(entries) { $0.1 }, PostgresArray.text(entries) { $0.2 },
+            ], isPrepared: true)
+    }
+}

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import MeshClient
+
+/// A change, as a row of a sink's table. It is a class because an event is costly to copy.
+final class PostgresRow {
+    static let definition = """
+        scope text COLLATE "C" NOT NULL, key text COLLATE "C" NOT NULL,
+        entry text COLLATE "C" NOT NULL, id text NOT NULL, namespace text NOT NULL, site text,
+        value jsonb, raw bytea, content_type text, etag text, siblings integer, author text,
+        life text, sequence bigint, written_at timestamptz, snapshot text
+        """
+
+    /// The position among the deliveries of a call.
+    let index: Int
+    let event: FeedEvent
+    /// Distinguishes the entries of a log that share a key.
+    let entry: String
+    /// Nil stores the value in `raw`.
+    var json: String?
+    /// The inputs of the typed columns.
+    var cells: [String?] = []
+    private let snapshot: String?
+
+    init(_ delivery: Delivery, index: Int) {
+        (self.index, event, snapshot) = (index, delivery.event, delivery.snapshot)
+        entry = event.isLogEntry ? event.id : ""
+        json = event.isJSON ? event.text : nil
+    }
+
+    var primaryKey: [String] { [event.scope, event.key ?? "", entry] }
+
+    static func insert(
+        _ rows: ArraySlice<PostgresRow>, into table: String, typed: [TypedColumn], replaces: Bool
+    ) -> PostgresStatement {
+        var names = ["raw"]
+        var values = ["unnest($1::bytea[])"]
+        var arrays = [PostgresArray.bytea(rows) { $0.json == nil ? $0.event.body : nil }]
+        func add(_ name: String, as type: String = "text", value: (PostgresRow) -> String?) {
+            names.append(name)
+            arrays.append(PostgresArray.text(rows, value))
+            // In FROM, unnest would copy each array to a tuple store first.
+            values.append("unnest($\(arrays.count)::text[])::\(type)")
+        }
+        add("id") { $0.event.id }
+        add("namespace") { $0.event.namespace }
+        add("site") { $0.event.site }
+        add("value", as: "jsonb") { $0.json }
+        add("content_type") { $0.event.contentType }
+        add("etag") { $0.event.etag }
+        add("siblings", as: "integer") { String($0.event.siblings ?? 0) }
+        add("author") { $0.event.author }
+        add("life") { $0.event.life }
+        add("sequence", as: "bigint") { $0.event.sequence?.description }
+        add("written_at", as: "timestamptz") { $0.event.writtenMs.flatMap(Timestamp.rfc3339) }
+        add("snapshot") { $0.snapshot }
+        for (index, column) in typed.enumerated() {
+            add(PostgresConnection.identifier(column.name), as: "\(column.type)") {
+                $0.cells[index]
+            }
+        }
+        let updates = names.map { "\($0) = excluded.\($0)" }.joined(separator: ", ")
+        add("scope") { $0.event.scope }
+        add("key") { $0.event.key }
+        add("entry") { $0.entry }
+        let conflict = replaces ? "ON CONFLICT (scope, key, entry) DO UPDATE SET \(updates)" : ""
+        return PostgresStatement(
+            sql: """
+                INSERT INTO \(table) (\(names.joined(separator: ", ")))
+                SELECT \(values.joined(separator: ", ")) \(conflict)
+                """, parameters: arrays, isPrepared: true)
+    }
+
+    /// Encodes scope, key and entry, with which each of the rows begins.
+    static func keyArrays(_ rows: [[String]]) -> [[UInt8]] {
+        (0..<3).map { column in PostgresArray.text(rows) { $0[column] } }
+    }
+}
