@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The site, fleet and content views, on a centre, a shop with three servers and a pilot site."""
 
+import json
 import os
 import re
 import shutil
@@ -112,6 +113,38 @@ class Health(ConsoleTest):
         self.look("diagnosis")
         for name in ("sales", "stock", "loyalty"):
             self.shop[0].http("DELETE", f"/v1/records/meshbridge/status/main/{name}")
+
+    def test_connector_problems_agree_with_meshctl(self):
+        gap = {"id": "1", "messages": ["7 entries expired"], "count": 1, "since_ms": 0}
+        cases = {
+            "stopped": ("Stopped", {"state": "stopped"}),
+            "stale": ("No report", {"updated_ms": 1}),
+            "paused": ("Paused", {"state": "retrying", "paused_by": "operator"}),
+            "retrying": ("Retrying", {"state": "retrying"}),
+            "no_active": ("No active bridge", {"state": "standby"}),
+            "duplicate": ("Running twice", {"duplicate": "till, process 7"}),
+            "gap": ("Data missed", {"gap": gap}),
+            "reload_failed": ("Reload failed", {"reload_error": "line 3"}),
+            "warning": ("Warning", {"warnings": {"wal": "the slot retains 2 GiB"}}),
+            "dead_letters": ("Dead letters", {"dead_letters": 2}),
+        }
+        records = {kind: fields for kind, (_, fields) in cases.items()}
+        records |= {"well": {}, "well/secondary": {"state": "standby", "secondary": True}}
+        for key, fields in records.items():
+            status = {"bridge": "all", "connector": key.split("/")[0], "direction": "sink", "type": "postgres"}
+            status |= {"state": "running", "lag_events": 0, "lag_seconds": 0, "dead_letters": 0}
+            path = f"/v1/records/meshbridge/status/all/{key}"
+            self.centre.http("PUT", path, status | {"updated_ms": int(time.time() * 1000)} | fields)
+            self.addCleanup(self.centre.http, "DELETE", path)
+        rows = json.loads(self.centre.ctl("bridge", "status", "-o", "json", check=False).stdout)["connectors"]
+        found = [(row["connector"], problem["kind"]) for row in rows for problem in row["problems"]]
+        self.assertCountEqual(found, [(kind, kind) for kind in cases])
+        self.open(self.centre, self.operator)
+        self.see("Standby", "7 entries expired")
+        for name in [*cases, "well"]:
+            shown = self.find(f"//tr[.//span[.='all/{name}']]").text
+            self.assertEqual({kind for kind, (label, _) in cases.items() if label in shown}, {name} - {"well"})
+        self.look("connectors")
 
     def test_halted_rollout_and_rollback(self):
         self.open(self.centre, self.operator)

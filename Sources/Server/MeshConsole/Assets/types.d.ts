@@ -116,6 +116,15 @@ interface Connector {
   dead_letters?: number;
   error?: string | null;
   updated_ms: number;
+  process?: string;
+  secondary?: boolean;
+  duplicate?: string;
+  paused_by?: string;
+  reload_error?: string;
+  gaps: string[];
+  warnings: string[];
+  /** Whether a bridge of the site runs a connector of this name. */
+  hasActive?: boolean;
 }
 
 interface Release {
