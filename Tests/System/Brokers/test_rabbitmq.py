@@ -2,19 +2,30 @@
 """The RabbitMQ sink and source, with pika."""
 
 import contextlib
+import json
+import signal
+import time
 import unittest
+from pathlib import Path
 
+import faults
 import pika
 import suite
 from harness import eventually
 from harness.brokers import RabbitMQ
 from harness.brokers.servers import PASSWORD, USER
 
+QUORUM = {"x-queue-type": "quorum"}
 
-class RabbitMQTests(suite.SourceSuite, unittest.TestCase):
+
+class RabbitMQTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, unittest.TestCase):
+    prefix = Path("/usr")
+
     @classmethod
     def start_target(cls):
-        cls.server = RabbitMQ(cls.sandbox, cls.tls)
+        cls.server = RabbitMQ(cls.sandbox, cls.tls, cls.prefix)
+        read_only = ("^$", "^$", ".*")
+        cls.server.users |= {"reader": read_only, "denied": read_only, "writer": ("^$", ".*", "^$")}
         cls.server.start()
 
     def setUp(self):
@@ -57,15 +68,58 @@ class RabbitMQTests(suite.SourceSuite, unittest.TestCase):
 
     def events(self):
         # The queue does not exist until the bridge has started.
-        with contextlib.suppress(pika.exceptions.ChannelClosedByBroker), self.channel() as channel:
-            count = channel.queue_declare(self.name, passive=True).method.message_count
-            for method, _, body in channel.consume(self.name, inactivity_timeout=1) if count else []:
-                if method:
-                    self.bodies.append(body)
-                    channel.basic_ack(method.delivery_tag)
-                if not method or (count := count - 1) == 0:
-                    break
+        with contextlib.suppress(pika.exceptions.ChannelClosedByBroker):
+            self.bodies += self.drain(self.name)
         return list(filter(None, map(suite.from_cloud_event, self.bodies)))
+
+    def retained_keys(self):
+        self.events()
+        return faults.archived_keys(self.bodies)
+
+    def drain(self, queue):
+        with self.channel() as channel:
+            count = channel.queue_declare(queue, passive=True).method.message_count
+            for _ in range(count):
+                method, _, body = channel.basic_get(queue, auto_ack=True)
+                if method:
+                    yield body
+
+    def declare(self, queue, arguments=None):
+        with self.channel() as channel:
+            channel.exchange_declare(self.exchange, "topic", durable=True)
+            channel.queue_declare(queue, durable=True, arguments=arguments)
+            channel.queue_bind(queue, self.exchange, f"{self.name}.*")
+
+    def consumer_count(self):
+        with self.channel() as channel:
+            return channel.queue_declare(self.name, passive=True).method.consumer_count
+
+    def limit(self, _sink, room, kind="quorum"):
+        self.declare(self.name, {"x-queue-type": kind, "x-max-length": room, "x-overflow": "reject-publish"})
+        return self.events
+
+    def deny(self, sink):
+        self.declare(self.name)
+        sink.update(username="denied", binding=[])
+        return lambda: self.server.ctl("set_permissions", "denied", "^$", ".*", "^$")
+
+    def recreate(self, _sink):
+        with self.channel() as channel:
+            channel.queue_delete(self.name)
+
+    def recreate_source(self, source):
+        self.recreate(source)
+        with self.channel() as channel, contextlib.suppress(pika.exceptions.ChannelClosedByBroker):
+            channel.queue_declare(self.name, durable=True)  # This fails if the bridge was faster.
+        with self.channel() as channel:
+            channel.queue_bind(self.name, self.exchange, source["binding"])
+
+    def refuse_entry(self, sink):
+        sink["binding"] = [f"{self.name}.{key}" for key in faults.numbered(60)]
+        return lambda: None
+
+    def wait_for_gap(self, connector):
+        eventually(lambda: "messages that it held" in json.dumps(self.status(connector).get("gap")), "the gap", 60)
 
     def refuse_large(self, sink):
         sink["binding"] = [f"{self.name}.before", f"{self.name}.after"]
@@ -78,3 +132,146 @@ class RabbitMQTests(suite.SourceSuite, unittest.TestCase):
         self.bridge(sinks={"out": self.sink(menu)}).start()
         self.assert_becomes(self.state, {"after": 1})
         self.assertIn("max_message_size", self.dead_letters("out", 1)[0]["reason"])
+
+    def start_sink(self, **more):
+        orders = self.namespace(self.name, "log")
+        bridge = self.bridge(sinks={"out": self.sink(orders) | more})
+        bridge.start()
+        bridge.wait_for("running", "out")
+        return orders, bridge
+
+    def test_healthy_queue_beside_a_full_one_gets_only_the_blocked_event_again(self):
+        keys, healthy = faults.numbered(30), f"{self.name}-healthy"
+        self.limit(None, 20, "classic")
+        self.declare(healthy)
+        orders, bridge = self.start_sink()
+        self.append(orders, keys)
+        self.assertIn("full", self.wait_for_error("out"))
+        self.assert_delivered(bridge, keys)
+        arrivals = [suite.from_cloud_event(body).key for body in self.drain(healthy)]
+        self.assertEqual(arrivals, [*keys[:20], *[keys[20]] * arrivals.count(keys[20]), *keys[21:]])
+
+    def test_pipelined_sink_repeats_only_what_a_full_queue_rejected(self):
+        keys = faults.numbered(100)
+        self.limit(None, 40, "classic")
+        orders, _ = self.start_sink(pipeline=True)
+        self.append(orders, keys)
+        self.wait_for_error("out")
+        self.assert_becomes(lambda: sorted(self.arrivals()), keys)
+
+    def test_sink_restores_its_binding_and_reports_its_deleted_queue(self):
+        keys = faults.numbered(10)
+        orders, bridge = self.start_sink()
+        with self.channel() as channel:
+            channel.queue_unbind(self.name, self.exchange, f"{self.name}.*")
+        self.append(orders, keys[:5])
+        self.assert_delivered(bridge, keys[:5])
+        self.recreate(None)
+        self.append(orders, keys[5:])
+        self.wait_for_gap("out")
+
+    def test_source_reports_its_deleted_queue(self):
+        self.start_source(self.namespace(self.name, "log"))
+        self.recreate(None)
+        self.wait_for_gap("in")
+
+    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
+    def test_source_restores_its_binding(self):
+        orders = self.namespace(self.name, "log")
+        self.start_source(orders)
+        with self.channel() as channel:
+            channel.queue_unbind(self.name, self.exchange, f"{self.name}.*")
+        self.send(key="routed")
+        self.assert_becomes(lambda: self.logged_keys(orders), ["routed"])
+
+    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
+    def test_source_stays_connected_while_it_holds_a_batch(self):
+        orders, keys = self.namespace(self.name, "log", "site"), faults.numbered(10)
+        bridge = self.start_source(orders, ack="site:2")
+        self.second.stop(signal.SIGKILL)
+        for key in keys:
+            self.send(key=key)
+        time.sleep(100)  # The broker drops a silent client within three heartbeat intervals.
+        self.assertEqual(self.consumer_count(), 1)
+        self.start_meshd(self.second)
+        self.assert_becomes(lambda: self.logged_keys(orders), keys)
+        self.assertNotIn("RabbitMQ", bridge.logs[-1].read_text())
+
+    def test_resource_alarm_is_named_and_causes_no_duplicates(self):
+        keys = faults.numbered(20)
+        orders, bridge = self.start_sink(pipeline=True)
+        self.server.ctl("set_disk_free_limit", "1000000GB")
+        try:
+            self.append(orders, keys)
+            self.assertIn("low on disk", self.wait_for_error("out"))
+        finally:
+            self.server.ctl("set_disk_free_limit", "50MB")
+        self.assert_delivered(bridge, keys)
+
+    def test_sources_queue_has_no_delivery_limit(self):
+        orders = self.namespace(self.name, "log")
+        bridge = self.start_source(orders)
+        bridge.stop()
+        self.send(key="kept")
+        for number in range(25):
+            with self.channel() as channel:
+                eventually(lambda: channel.basic_get(self.name)[0], f"delivery {number}")
+        bridge.start()
+        self.assert_becomes(lambda: self.logged_keys(orders), ["kept"])
+
+    def test_consumer_can_declare_a_sinks_queue_as_a_plain_quorum_queue(self):
+        orders, bridge = self.start_sink()
+        self.declare(self.name, QUORUM)
+        self.append(orders, ["first"])
+        self.assert_delivered(bridge, ["first"])
+
+    def test_second_bridge_of_the_same_name_is_a_standby(self):
+        keys = faults.numbered(10)
+        orders, active = self.start_sink()
+        standby = self.bridge(f"{self.name}-standby", sinks=active.settings["sinks"])
+        standby.settings["name"] = self.name
+        standby.start()
+        standby.wait_for("standby", "out")
+        self.append(orders, keys[:5])
+        self.assert_delivered(active, keys[:5])
+        active.stop(signal.SIGKILL)
+        self.append(orders, keys[5:])
+        self.assert_delivered(standby, keys, repeats=5)
+
+    def test_bridges_share_a_queue_if_their_names_differ_or_they_may_not_lock(self):
+        source = self.start_source(self.namespace(self.name, "log")).settings["sources"]["in"]
+        other = self.bridge(f"{self.name}-other", sources={"in": source})
+        reader = self.bridge(f"{self.name}-reader", sources={"in": source | {"username": "reader", "binding": []}})
+        for bridge in (other, reader):
+            bridge.start()
+        self.assert_becomes(self.consumer_count, 3)
+        self.assertIn("without a lock", reader.logs[-1].read_text())
+
+    def test_check_tests_each_permission_and_changes_nothing(self):
+        orders, missing = self.namespace(self.name, "log"), f"{self.name}-missing"
+        self.declare(self.name, QUORUM)
+        with self.channel() as channel:
+            channel.queue_bind(self.name, self.exchange, "")
+        self.publish(b"waiting")
+        sink = self.sink(orders) | {"binding": [], "username": "writer"}
+        source = self.source() | {"binding": [], "username": "reader", "namespace": orders, "key": "k"}
+        creator = self.sink(orders) | {"exchange": missing, "queue": missing}
+        bridge = self.bridge(sinks={"out": sink, "creator": creator}, sources={"in": source})
+        result = bridge.check()
+        self.assertEqual(result.returncode, 0, result.stdout)
+        with self.channel() as channel:
+            method, _, body = channel.basic_get(self.name, auto_ack=True)
+            self.assertEqual((body, method.redelivered, method.message_count), (b"waiting", False, 0))
+        for declare in ("queue_declare", "exchange_declare"):
+            with self.channel() as channel, self.assertRaisesRegex(pika.exceptions.ChannelClosed, "NOT_FOUND"):
+                getattr(channel, declare)(missing, passive=True)
+
+        changes = {"exchange": missing, "queue": missing, "binding": "x", "username": "reader"}
+        bridge.settings["sinks"] = {name: sink | {name: value} for name, value in changes.items()}
+        source["username"] = "writer"
+        output = bridge.check().stdout
+        self.assertRegex(output, "failed  sink exchange: .*permission to create the exchange")
+        self.assertRegex(output, "failed  sink queue: .*permission to create the queue")
+        self.assertRegex(output, "failed  sink binding: .*read permission on the exchange")
+        self.assertRegex(output, "failed  sink username: .*write permission on the exchange")
+        self.assertRegex(output, "failed  source in: .*read permission on the queue")

@@ -1,0 +1,24 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The RabbitMQ tests against conda-forge's RabbitMQ 4."""
+
+import test_rabbitmq
+import versions
+from harness.brokers import CONDA_PREFIX
+
+SENSITIVE = [
+    "test_check_tests_each_permission_and_changes_nothing",
+    "test_event_above_the_brokers_size_limit_is_a_dead_letter",
+    "test_full_target_slows_the_sink_down",
+    "test_recreated_destination_receives_all_later_entries",
+    "test_second_bridge_of_the_same_name_is_a_standby",
+    "test_source_follows_its_recreated_queue",
+    "test_sources_queue_has_no_delivery_limit",
+]
+
+
+class RabbitMQ4Tests(test_rabbitmq.RabbitMQTests):
+    prefix = CONDA_PREFIX
+
+
+def load_tests(_loader, tests, _pattern):
+    return versions.select(tests, SENSITIVE)
