@@ -12,6 +12,10 @@ package struct DeadLetter: Codable, Sendable {
     package var failedMs: UInt64
     /// The number of payload records. Together they are one JSON document.
     package var parts: Int
+    /// The position in the order of arrival, from 1. Release 0.2.0 wrote none.
+    package var sequence: UInt64?
+    /// True once the source has written a later message to the same record.
+    package var superseded: Bool?
 
     package init(id: String, subject: String, reason: String, failedMs: UInt64, parts: Int) {
         self.id = id
@@ -19,5 +23,9 @@ package struct DeadLetter: Codable, Sendable {
         self.reason = reason
         self.failedMs = failedMs
         self.parts = parts
+    }
+
+    package func arrived(before other: DeadLetter) -> Bool {
+        (sequence ?? 0, failedMs, id) < (other.sequence ?? 0, other.failedMs, other.id)
     }
 }

@@ -5,8 +5,8 @@ internal import MeshCore
 
 /// A message from a broker.
 package struct Message: Sendable {
-    /// A longer body cannot become a record. Its dead letter keeps only this much.
-    package static let bodyBytesMax = 1 << 20
+    /// The rest of a longer body is dropped, and the source holds the message until it is skipped.
+    package static let bodyBytesMax = 8 << 20
 
     package var topic: String
     /// The publisher's id, or the message's position in the broker.

@@ -1,70 +1,121 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
 
-/// Applies a source's writes to the mesh.
-///
-/// Each message is a request of its own. An idempotency key covers a whole request, and a broker
-/// does not redeliver messages in the same groups.
+/// Applies a source's writes to the mesh. It makes one attempt; the caller retries.
 struct MessageWriter: Sendable {
+    /// What became of a lane's writes before it ended.
+    struct Report: Sendable {
+        var outcomes: [(position: Int, outcome: Intake.Outcome)] = []
+        var written: [MappedWrite] = []
+        var failure: (any Error)?
+    }
+
     let mesh: MeshSession
-    let monitor: Monitor
+    let source: String
     let origin: String
     let ack: String?
 
-    /// Retries until the write is durable, or returns the reason why the mesh refuses it.
-    func write(_ write: MappedWrite) async throws -> String? {
-        let fallbackKey = UUID().uuidString
-        return try await monitor.retrying {
-            guard write.namespace != mesh.namespace, !write.namespace.hasPrefix("_"),
-                let merge = try await mesh.mergeKind(of: write.namespace)
-            else { return "the namespace '\(write.namespace)' does not exist or is not allowed" }
-            var options = NodeClient.WriteOptions()
-            (options.site, options.origin) = (write.site, origin)
-            (options.ack, options.wait) = (ack, MeshSession.ackWait)
-            options.idempotencyKey =
-                write.idempotencyKey(isLog: merge == "log", source: monitor.name) ?? fallbackKey
-            return try await mesh.site.ask { [options] client in
-                do {
-                    try await Self.send(write, options: options, to: client).requireDurable()
-                    return nil
-                } catch let problem as Problem where problem.refusesRequest {
-                    let isStored = try await Self.isStored(write, after: problem, at: client)
-                    return isStored ? nil : describe(problem)
+    /// Nil if the namespace does not exist, or if no source may write to it.
+    func mergeKind(for write: MappedWrite) async throws -> String? {
+        guard write.namespace != mesh.namespace, !write.namespace.hasPrefix("_") else { return nil }
+        return try await mesh.mergeKind(of: write.namespace)
+    }
+
+    /// Sends requests in order, up to the first write that is refused or fails.
+    ///
+    /// - Parameter batchID: the same for all attempts at the same held messages.
+    func write(lane: [RequestPlan.Request], batchID: String) async -> Report {
+        var (report, stack) = (Report(), lane.reversed().map { $0[...] })
+        do {
+            while let request = stack.popLast(), let first = request.first {
+                let writes = request.map(\.write)
+                let key = "\(batchID)/\(first.position)/\(request.count)"
+                guard let reason = try await write(writes, fallbackKey: key) else {
+                    report.outcomes += request.map { ($0.position, .written) }
+                    report.written += writes
+                    continue
                 }
+                if request.count == 1 {
+                    report.outcomes.append((first.position, .refused(reason)))
+                    break
+                }
+                // Halving isolates a refused write, and also fits a request to the server's limits.
+                stack += [request.dropFirst(request.count / 2), request.prefix(request.count / 2)]
+            }
+        } catch { report.failure = error }
+        return report
+    }
+
+    /// Makes writes to one scope durable, or returns the reason why the mesh refuses them.
+    func write(_ writes: [MappedWrite], fallbackKey: String) async throws -> String? {
+        guard let first = writes.first else { return nil }
+        guard let merge = try await mergeKind(for: first) else {
+            return "the namespace '\(first.namespace)' does not exist or is not allowed"
+        }
+        let single = writes.count == 1 ? first : nil
+        let key = single?.idempotencyKey(isLog: merge == "log", source: source) ?? fallbackKey
+        return try await mesh.site.ask { client in
+            do {
+                try await send(writes, key: key, to: client).requireDurable()
+                return nil
+            } catch let problem as Problem where problem.refusesRequest {
+                guard let single, problem.isConflict, try await Self.isStored(single, at: client)
+                else { return describe(problem) }
+                return nil
             }
         }
     }
 
-    private static func send(
-        _ write: MappedWrite, options: NodeClient.WriteOptions, to client: NodeClient
-    ) async throws -> WriteView {
-        let one: BatchWrite
-        switch write.effect {
-        case .patch(let body):
-            return try await client.patch(write.namespace, write.key, patch: body, options: options)
-        // In a batch the content type, which the publisher chose, is data and not a header.
-        case .put(let body, let type): one = .put(write.key, body, type: type)
-        case .increment(let amount): one = BatchWrite(op: "increment", key: write.key, by: amount)
-        case .delete: one = .delete(write.key)
+    /// Returns the record's new ETag. A refusal is thrown.
+    func write(_ write: MappedWrite, as attempt: ReplayHistory.Attempt) async throws -> String? {
+        let result = try await mesh.site.ask {
+            try await send(
+                [write], key: attempt.requestKey, ifMatch: attempt.expected,
+                ifAbsent: attempt.expected == nil, to: $0)
         }
-        return try await client.batch(
-            BatchRequest(namespace: write.namespace, writes: [one]), options: options)
+        try result.requireDurable()
+        return result.etags.first
     }
 
-    /// Whether the write failed only because the key already holds this value.
-    private static func isStored(
-        _ write: MappedWrite, after problem: Problem, at client: NodeClient
-    )
-        async throws -> Bool
-    {
-        guard [.exists, .preconditionFailed].contains(ErrorCode(rawValue: problem.code)),
-            case .put(let body, _) = write.effect
-        else { return false }
+    private func send(
+        _ writes: [MappedWrite], key: String, ifMatch: String? = nil, ifAbsent: Bool = false,
+        to client: NodeClient
+    ) async throws -> WriteView {
+        var options = NodeClient.WriteOptions()
+        (options.site, options.origin) = (writes.first?.site, origin)
+        (options.ack, options.wait, options.idempotencyKey) = (ack, MeshSession.ackWait, key)
+        var batch = BatchRequest(namespace: writes.first?.namespace, writes: [])
+        for write in writes {
+            var one: BatchWrite
+            switch write.effect {
+            case .patch(let body):
+                precondition(writes.count == 1, "a patch shares no request")
+                (options.ifMatch, options.ifAbsent) = (ifMatch, ifAbsent)
+                return try await client.patch(
+                    write.namespace, write.key, patch: body, options: options)
+            // In a batch the content type, which the publisher chose, is data and not a header.
+            case .put(let body, let type): one = .put(write.key, body, type: type)
+            case .increment(let by): one = BatchWrite(op: "increment", key: write.key, by: by)
+            case .delete: one = .delete(write.key)
+            }
+            (one.ifMatch, one.ifAbsent) = (ifMatch, ifAbsent ? true : nil)
+            batch.writes.append(one)
+        }
+        return try await client.batch(batch, options: options)
+    }
+
+    /// Whether the key already holds this value.
+    private static func isStored(_ write: MappedWrite, at client: NodeClient) async throws -> Bool {
+        guard case .put(let body, _) = write.effect else { return false }
         do {
             return try await client.value(write.namespace, write.key, site: write.site).body == body
         } catch let problem as Problem where problem.refusesRequest { return false }
     }
+}
+
+extension Problem {
+    /// Whether a write was refused because of what its key holds.
+    var isConflict: Bool { [.exists, .preconditionFailed].contains(ErrorCode(rawValue: code)) }
 }

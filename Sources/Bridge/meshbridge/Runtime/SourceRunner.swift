@@ -3,101 +3,97 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Writes one source's messages to the mesh, and acknowledges them once they are durable.
+/// Receives one source's messages, and acknowledges them once they are durable.
 struct SourceRunner: Sendable {
+    private static let pauseInterval = Duration.seconds(1)
+
     private let source: any Source
     private let settings: SourceSettings
-    private let eventSource: String
     private let mesh: MeshSession
     private let monitor: Monitor
-    private let writer: MessageWriter
-    private let deadLetters: DeadLetters<Message>
+    private let mapper: MessageMapper
+    private let letters: DeadLetters<Message>
 
     init(
         _ source: any Source, settings: SourceSettings, identity: BridgeIdentity, mesh: MeshSession,
         monitor: Monitor
     ) {
-        self.source = source
-        self.settings = settings
-        self.mesh = mesh
-        self.monitor = monitor
-        eventSource = identity.eventSource
-        writer = MessageWriter(
-            mesh: mesh, monitor: monitor, origin: identity.origin(of: settings.name),
-            ack: settings.ack)
-        deadLetters = DeadLetters(mesh: mesh, monitor: monitor, ack: settings.ack)
+        let mapper = MessageMapper(
+            rows: source as? any RowSource, mapping: settings.mapping, identity: identity)
+        (self.source, self.settings, self.mapper) = (source, settings, mapper)
+        (self.mesh, self.monitor) = (mesh, monitor)
+        letters = DeadLetters(mesh: mesh, monitor: monitor, ack: settings.ack) { message in
+            mapper.address(of: message).map { LetterChange(to: $0) }
+        }
     }
 
     func run() async throws {
+        let writer = MessageWriter(
+            mesh: mesh, source: settings.name, origin: mapper.identity.origin(of: settings.name),
+            ack: settings.ack)
+        var driver = IntakeDriver(
+            plan: RequestPlan(
+                concurrency: settings.concurrency, sharesRequests: mapper.rows != nil),
+            mapper: mapper, writer: writer, letters: letters, monitor: monitor)
         try await monitor.retrying {
-            do { try await attempt() } catch {
+            try await requireWriteAccess()
+            try await letters.load()
+            do {
+                try await source.open()
+                monitor.markConnected()
+                try await consume(with: &driver)
+            } catch {
                 await source.close()
                 throw error
             }
         }
     }
 
-    private func attempt() async throws {
-        try await mesh.require([settings.mapping.namespace.constant].compactMap(\.self))
-        try await deadLetters.load()
-        try await source.open()
+    private func consume(with driver: inout IntakeDriver) async throws {
+        let connection = SourceConnection(source)
         var behindSince: ContinuousClock.Instant?
         while true {
             try Task.checkCancellation()
+            if await letters.isDue {
+                try await connection.keepingAlive { try await driver.serveRequests() }
+            }
+            if monitor.isPaused {
+                try await source.keepAlive()
+                try await Task.sleep(for: Self.pauseInterval)
+                continue
+            }
             let received = try await source.receive()
             if !received.messages.isEmpty {
                 let since = behindSince ?? .now
                 let total = UInt64(received.messages.count) &+ received.waiting
                 monitor.setLag(events: total, age: .now - since)
-                try await store(received.messages)
-                try await source.acknowledge()
                 behindSince = since
             }
+            try await connection.keepingAlive { try await driver.store(received, from: connection) }
+            if !received.messages.isEmpty { try await source.acknowledge() }
             if received.waiting == 0 { behindSince = nil }
             monitor.setLag(events: received.waiting, age: behindSince.map { .now - $0 })
             monitor.markRunning(events: received.messages.count)
-            try await deadLetters.serveRequests { try await replay($0) }
         }
     }
 
-    /// Messages for one key share a lane, which keeps their order.
-    private func store(_ messages: [Message]) async throws {
-        var lanes: [UInt: [(Message, MappedWrite)]] = [:]
-        var refused: [(Message, String)] = []
-        for message in messages {
-            do {
-                guard let write = try settings.mapping.write(for: message, ownSource: eventSource)
-                else { continue }
-                let lane = write.key.hashValue.magnitude % UInt(settings.concurrency)
-                lanes[lane, default: []].append((message, write))
-            } catch { refused.append((message, error.description)) }
-        }
-        try await withThrowingTaskGroup(of: [(Message, String)].self) { group in
-            for lane in lanes.values {
-                group.addTask {
-                    var refused: [(Message, String)] = []
-                    for (message, write) in lane {
-                        if let reason = try await writer.write(write) {
-                            refused.append((message, reason))
-                        }
-                    }
-                    return refused
-                }
+    /// Leaves the messages with the broker if the token or the server could store none of them.
+    private func requireWriteAccess() async throws {
+        let target = settings.mapping.namespace.constant
+        try await mesh.require([target].compactMap(\.self))
+        do {
+            if let token = try await mesh.site.ask({ try await $0.caller() }).token {
+                try WriteGrants(token.allow).require(target: target, letters: mesh.namespace)
             }
-            for try await more in group { refused += more }
+            guard let (namespace, site, key) = settings.mapping.sample else { return }
+            // No record has this ETag, so the write fails after its permission was checked.
+            let write = BatchWrite(op: "put", key: key, text: "", ifMatch: "0")
+            let batch = BatchRequest(namespace: namespace, site: site, writes: [write])
+            _ = try await mesh.site.ask { try await $0.batch(batch) }
+        } catch let problem as Problem
+            where problem.refusesRequest && problem.code != ErrorCode.notGranted.rawValue
+        {
+            // Any other refusal may concern only the sample key, or a server too old to tell.
         }
-        for (message, reason) in refused {
-            try await deadLetters.add(
-                message, id: message.fingerprint, subject: message.topic, reason: reason)
-        }
-    }
-
-    private func replay(_ message: Message) async throws -> String? {
-        let write: MappedWrite?
-        do { write = try settings.mapping.write(for: message, ownSource: eventSource) } catch {
-            return error.description
-        }
-        guard let write else { return nil }
-        return try await writer.write(write)
     }
 }

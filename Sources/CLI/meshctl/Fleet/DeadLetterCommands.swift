@@ -22,8 +22,7 @@ extension BridgeCommand {
             let keys = try await name.keys(at: location)
             if let id { return try await printPayload(id, keys: keys) }
             try await output.show {
-                let letters = try await location.records(keys.deadLetters, as: DeadLetter.self)
-                    .sorted { $0.failedMs < $1.failedMs }
+                let letters = try await location.deadLetters(keys)
                 switch output.output {
                 case .json: try Console.json(["dead_letters": letters])
                 case .ndjson: for letter in letters { try Console.json(letter) }
@@ -65,11 +64,12 @@ extension BridgeCommand {
 
         func request(_ action: DeadLetter.Request) async throws {
             let keys = try await name.keys(at: location)
-            let known = try await location.records(keys.deadLetters, as: DeadLetter.self).map(\.id)
+            let known = try await location.deadLetters(keys).map(\.id)
             if let unknown = Set(ids).subtracting(known).first {
                 throw Failure("there is no dead letter '\(unknown)'", code: 4)
             }
-            let writes = (all ? known : ids).map {
+            // The connector starts with the first batch, so the batches must be in arrival order.
+            let writes = (all ? known : known.filter(Set(ids).contains)).map {
                 BatchWrite(op: "put", key: keys.requests + $0, text: action.rawValue)
             }
             let client = try location.connection.client()
@@ -80,6 +80,11 @@ extension BridgeCommand {
                         writes: Array(writes[start...].prefix(500))))
             }
             Console.line("asked \(name.connector) to \(action) \(writes.count) of its dead letters")
+            let statuses = try await location.records(keys.status, as: ConnectorStatus.self)
+            let states = statuses.filter { $0.name == name.connector }.map(\.state)
+            if states.allSatisfy({ $0 == .stopped || ($0 == .standby && action == .replay) }) {
+                Console.complain("\(name.connector) is not active; the request waits until it is")
+            }
         }
     }
 
@@ -87,8 +92,9 @@ extension BridgeCommand {
         static let configuration = CommandConfiguration(
             abstract: "Ask a connector to deliver dead letters again.",
             discussion: """
-                The connector does so once it is running. A letter that is refused again stays, \
-                with the new reason.
+                The connector does so once it is running, in the order of arrival. A letter that \
+                is refused again stays, with the new reason. So does a message whose record has \
+                changed since.
 
                 Example:
                   meshctl bridge replay centre/prices --all
@@ -110,5 +116,11 @@ extension BridgeCommand {
         @OptionGroup var selection: Selection
 
         func run() async throws { try await selection.request(.discard) }
+    }
+}
+
+extension BridgeCommand.Location {
+    fileprivate func deadLetters(_ keys: ConnectorKeys) async throws -> [DeadLetter] {
+        try await records(keys.deadLetters, as: DeadLetter.self).sorted { $0.arrived(before: $1) }
     }
 }

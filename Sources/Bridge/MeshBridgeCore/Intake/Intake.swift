@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Decides what happens next to the messages that a source holds, until each is durable.
+///
+/// A refused message becomes a dead letter before a later one for its key is written. A replay
+/// relies on that order to tell which of them is newer.
+package struct Intake: Sendable {
+    package enum Step: Sendable {
+        /// Each lane stops at its first refusal.
+        case write(lanes: [[RequestPlan.Request]])
+        case storeLetter(Message, reason: String)
+        /// Without a delay, only an operator ends the pause.
+        case pause(reason: String, delay: Duration?)
+    }
+
+    package enum Outcome: Equatable, Sendable {
+        case written
+        case refused(String)
+    }
+
+    package enum Wake: Sendable { case resumed, skipped, timedOut }
+
+    private struct Item {
+        let message: Message
+        /// Nil if the mapping refuses the message.
+        let write: MappedWrite?
+        var outcome: Outcome?
+    }
+
+    private let plan: RequestPlan
+    private var items: ArraySlice<Item> = []
+    private var run = RefusalRun()
+    /// What ended the last pause at the first item.
+    private var wake: Wake?
+
+    package init(plan: RequestPlan) { self.plan = plan }
+
+    /// The oldest message that is not durable.
+    package var blocking: Message? { items.first?.message }
+
+    /// Replaces the held messages. A run of refusals continues from one batch to the next.
+    package mutating func hold(
+        _ messages: [Message], mapping: (Message) throws(BridgeError) -> MappedWrite?
+    ) {
+        (items, wake) = ([], nil)
+        for message in messages {
+            do {
+                guard let write = try mapping(message) else { continue }
+                items.append(Item(message: message, write: write))
+            } catch {
+                items.append(
+                    Item(message: message, write: nil, outcome: .refused(error.description)))
+            }
+        }
+    }
+
+    /// Nil once every message is durable.
+    package mutating func next() -> Step? {
+        guard let first = items.first else { return nil }
+        guard case .refused(let reason) = first.outcome else { return .write(lanes: lanes) }
+        if first.message.byteCount > first.message.body?.count ?? 0, wake != .skipped {
+            return .pause(
+                reason: "a message has \(first.message.byteCount) bytes, and a dead letter keeps "
+                    + "only \(Message.bodyBytesMax); 'meshctl bridge skip' gives up the rest",
+                delay: nil)
+        }
+        guard run.isTooLong, wake == nil else { return .storeLetter(first.message, reason: reason) }
+        return .pause(
+            reason: "\(run.count + 1) messages in a row were refused: \(reason)",
+            delay: run.nextProbeDelay())
+    }
+
+    package mutating func record(_ outcome: Outcome, at position: Int) {
+        items[position].outcome = outcome
+        dropWritten()
+    }
+
+    /// - Parameter isNew: false if the message was a dead letter already. It then extends no run.
+    package mutating func recordLetter(isNew: Bool) {
+        if isNew { run.recordRefusal() }
+        items.removeFirst()
+        wake = nil
+        dropWritten()
+    }
+
+    /// Unless it is skipped, the blocking message gets another attempt. If that is refused too, it
+    /// becomes a dead letter, so that bad messages cannot stop an unattended source for good.
+    package mutating func proceed(after wake: Wake) {
+        guard let first = items.first else { return }
+        self.wake = wake
+        if wake == .resumed { run.reset() }
+        if wake == .skipped {
+            items[items.startIndex].outcome = first.outcome ?? .refused("skipped by an operator")
+        } else if first.write != nil {
+            items[items.startIndex].outcome = nil
+        }
+    }
+
+    private var lanes: [[RequestPlan.Request]] {
+        var writes: RequestPlan.Request = []
+        for (position, item) in zip(items.indices, items) where item.outcome != .written {
+            guard item.outcome == nil, let write = item.write else { break }
+            writes.append((position, write))
+        }
+        return plan.lanes(for: writes)
+    }
+
+    private mutating func dropWritten() {
+        while items.first?.outcome == .written {
+            items.removeFirst()
+            run.reset()
+            wake = nil
+        }
+    }
+}

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+
+/// What a connector knows about its dead letters without reading their payloads.
+package struct LetterIndex: Sendable {
+    /// Every letter has at least one part, so this bounds both their number and their size.
+    package static let partsMax = 10_000
+
+    package struct Entry: Sendable {
+        package var letter: DeadLetter
+        /// When a server stored the payload. The bridge's own clock plays no part.
+        package let storedMs: UInt64
+        /// Nil if the payload names no record.
+        package let change: LetterChange?
+
+        package init(_ letter: DeadLetter, storedMs: UInt64, change: LetterChange?) {
+            (self.letter, self.storedMs, self.change) = (letter, storedMs, change)
+        }
+    }
+
+    package private(set) var entries: [String: Entry] = [:]
+    private var idsByRecord: [RecordAddress: Set<String>] = [:]
+    private var parts = 0
+    private var lastSequence: UInt64 = 0
+
+    package init() {}
+
+    package var nextSequence: UInt64 { lastSequence &+ 1 }
+    package var records: [RecordAddress] { Array(idsByRecord.keys) }
+
+    package func hasRoom(for letter: DeadLetter) -> Bool {
+        letter.parts <= max(0, Self.partsMax - parts) + (entries[letter.id]?.letter.parts ?? 0)
+    }
+
+    package mutating func insert(_ entry: Entry) {
+        remove(entry.letter.id)
+        entries[entry.letter.id] = entry
+        parts += entry.letter.parts
+        lastSequence = max(lastSequence, entry.letter.sequence ?? 0)
+        if let record = entry.change?.record {
+            idsByRecord[record, default: []].insert(entry.letter.id)
+        }
+    }
+
+    package mutating func remove(_ id: String) {
+        guard let entry = entries.removeValue(forKey: id) else { return }
+        parts -= entry.letter.parts
+        guard let record = entry.change?.record else { return }
+        idsByRecord[record]?.remove(id)
+        if idsByRecord[record]?.isEmpty == true { idsByRecord[record] = nil }
+    }
+
+    /// Ids without a letter come last.
+    package func inArrivalOrder(_ ids: [String]) -> [String] {
+        ids.compactMap { entries[$0]?.letter }.sorted { $0.arrived(before: $1) }.map(\.id)
+            + ids.filter { entries[$0] == nil }
+    }
+
+    package func letters(about record: RecordAddress) -> [DeadLetter] {
+        (idsByRecord[record] ?? []).compactMap { entries[$0]?.letter }
+    }
+
+    /// The letters that an erasure or a retraction removes.
+    package func letters(voidedBy event: FeedEvent) -> [DeadLetter] {
+        let matcher = event.erased.map { ErasureMatcher($0) }
+        return entries.values.filter { entry in
+            guard let change = entry.change, change.record.namespace == event.namespace,
+                event.site == nil || event.site == change.record.site
+            else { return false }
+            if event.type == .retraction {
+                return change.author == event.author && change.life == event.life
+                    && change.sequence ?? 0 > event.sequence ?? .max
+            }
+            guard event.type == .erasure else { return false }
+            let key = change.record.key
+            guard let matcher else { return event.key?.utf8.elementsEqual(key.utf8) == true }
+            return matcher.covers(
+                key: key, writtenMs: change.writtenMs ?? entry.storedMs,
+                author: change.author, life: change.life, sequence: change.sequence
+            )
+        }.map(\.letter)
+    }
+}
+
+/// The change that a dead letter holds. Only an event has a version; a message was never written.
+package struct LetterChange: Sendable {
+    let record: RecordAddress
+    private(set) var writtenMs: UInt64?
+    private(set) var author: String?
+    private(set) var life: String?
+    private(set) var sequence: UInt64?
+
+    package init(to record: RecordAddress) { self.record = record }
+
+    package init?(_ event: FeedEvent) {
+        guard event.type == .change, let key = event.key else { return nil }
+        record = RecordAddress(namespace: event.namespace, site: event.site, key: key)
+        (writtenMs, author) = (event.writtenMs, event.author)
+        (life, sequence) = (event.life, event.sequence)
+    }
+}

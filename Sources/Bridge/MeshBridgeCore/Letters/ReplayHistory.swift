@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+
+/// What replays have done to one record, which decides whether the next letter may overwrite it.
+///
+/// A replay gives an old value a new timestamp. Without this history, the first of several letters
+/// for a record would look newer than the others.
+package struct ReplayHistory: Codable, Equatable, Sendable {
+    /// A record's value or tombstone.
+    package struct State: Sendable {
+        let etag: String
+        let writtenMs: UInt64
+
+        package init(etag: String, writtenMs: UInt64) {
+            (self.etag, self.writtenMs) = (etag, writtenMs)
+        }
+    }
+
+    /// A conditional write. It is stored before it is sent, and repeated unchanged after a crash.
+    package struct Attempt: Codable, Equatable, Sendable {
+        let letter: String
+        /// The ETag that the record must have, or nil if it must not exist.
+        package let expected: String?
+        package let requestKey: String
+    }
+
+    /// The ETag that the last successful replay left.
+    private var result: String?
+    private var attempt: Attempt?
+
+    package init(result: String? = nil) { self.result = result }
+
+    /// Returns the write to send, or nil if the record has changed since the letter arrived.
+    ///
+    /// - Parameter requestKey: an idempotency key that has never been used.
+    package mutating func begin(_ entry: LetterIndex.Entry, over state: State?, requestKey: String)
+        -> Attempt?
+    {
+        guard entry.letter.superseded != true else { return nil }
+        if let state, state.etag != result, state.writtenMs >= entry.storedMs {
+            // If this state is the attempt's own, the server recognises its key. Otherwise the
+            // condition fails.
+            return attempt?.letter == entry.letter.id ? attempt : nil
+        }
+        attempt = Attempt(letter: entry.letter.id, expected: state?.etag, requestKey: requestKey)
+        return attempt
+    }
+}

@@ -1,0 +1,259 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import MeshBridgeCore
+import MeshClient
+
+/// The connector must keep the refused event, and serve requests until there is room.
+struct DeadLettersFull: Error, CustomStringConvertible {
+    var description: String { "the dead letters have reached their limit; replay or discard some" }
+}
+
+/// One connector's dead letters. Its runner calls the methods one at a time.
+actor DeadLetters<Payload: Codable & Sendable> {
+    /// Delivers a payload again, and returns the reason if its letter must stay.
+    typealias Replay = @Sendable (Payload, LetterIndex.Entry) async throws -> String?
+
+    private static var pollInterval: Duration { .seconds(2) }
+    private static var reviewInterval: Duration { .seconds(15) }
+    /// How long requests may keep the connector from its other work.
+    private static var turn: Duration { .seconds(1) }
+    private static var textLengthMax: Int { 700 }
+
+    nonisolated let store: LetterStore
+    private let monitor: Monitor
+    private let change: @Sendable (Payload) -> LetterChange?
+    private var index = LetterIndex() { didSet { monitor.setDeadLetters(index.entries.count) } }
+    /// The ids with a request, in arrival order.
+    private var queue: ArraySlice<String> = []
+    /// The erasures that every letter in the index has been compared with.
+    private var appliedErasures: Set<String> = []
+    private var nextPoll = ContinuousClock.now
+    private var nextReview = ContinuousClock.now
+    private var nextLog = ContinuousClock.now
+
+    /// - Parameter change: is derived anew at each start, because a corrected mapping can find a
+    ///   record that was unknown when the letter arrived.
+    init(
+        mesh: MeshSession, monitor: Monitor, ack: String?,
+        change: @escaping @Sendable (Payload) -> LetterChange?
+    ) {
+        store = LetterStore(mesh: mesh, keys: monitor.keys, ack: ack)
+        self.monitor = monitor
+        self.change = change
+    }
+
+    init(mesh: MeshSession, monitor: Monitor, ack: String?) where Payload == FeedEvent {
+        self.init(mesh: mesh, monitor: monitor, ack: ack) { LetterChange($0) }
+    }
+
+    var isDue: Bool { !queue.isEmpty || .now >= nextPoll }
+
+    func contains(_ id: String) -> Bool { index.entries[id] != nil }
+
+    /// Reads the letters, and does what needs no target: erasures and discards.
+    func load() async throws {
+        try await refresh()
+        (queue, nextReview) = ([], .now)
+        monitor.setWarning("stranded_letters", nil)
+        if index.entries.isEmpty { return }
+        try await applyErasures()
+        for (id, action) in try await store.requests() ?? [:] where action == .discard {
+            try await remove(id)
+        }
+    }
+
+    /// Stores a letter as the latest. A repeated id replaces the earlier letter.
+    func add(_ payload: Payload, id: String, subject: String, reason: String) async throws {
+        let parts = Array(try JSONEncoder().encode(payload)).chunks(of: LetterStore.partBytesMax)
+        var letter = DeadLetter(
+            id: id, subject: Self.abridge(subject), reason: Self.abridge(reason),
+            failedMs: WallClock.milliseconds, parts: parts.count)
+        letter.sequence = index.nextSequence
+        guard index.hasRoom(for: letter) else { throw DeadLettersFull() }
+        if contains(id) { queue = [] }
+        try await store.add(letter, parts: parts, replacing: index.entries[id]?.letter)
+        try await insert(letter, payload: payload)
+        guard ContinuousClock.now >= nextLog else { return }
+        nextLog = .now + .seconds(1)
+        Log.warning(monitor.name, "dead letter \(id): \(letter.subject): \(letter.reason)")
+    }
+
+    func remove(_ id: String) async throws {
+        guard let letter = index.entries[id]?.letter else { return }
+        try await store.remove(letter)
+        index.remove(id)
+    }
+
+    /// Removes the letters that an erasure or a retraction covers.
+    func erase(_ event: FeedEvent) async throws {
+        for letter in index.letters(voidedBy: event) {
+            try await remove(letter.id)
+            Log.info(monitor.name, "removed the dead letter \(letter.id): \(event.type.rawValue)")
+        }
+    }
+
+    /// Marks the letters of records that have been written since.
+    ///
+    /// Timestamps alone would miss a write that stores nothing, such as deleting a missing key.
+    func supersede(_ records: [RecordAddress], before: DeadLetter? = nil)
+        async throws
+    {
+        if index.entries.isEmpty { return }
+        let letters = Set(records).flatMap { index.letters(about: $0) }
+        try await markSuperseded(
+            letters.filter { letter in before.map { letter.arrived(before: $0) } ?? true })
+    }
+
+    func supersede(subjects: [String]) async throws {
+        try await markSuperseded(
+            index.entries.values.map(\.letter).filter { subjects.contains($0.subject) })
+    }
+
+    func serveRequests(replay: @escaping @Sendable (Payload) async throws -> String?) async throws {
+        try await serve { payload, _ in try await replay(payload) }
+    }
+
+    /// Carries out operators' requests for one turn, if one is due.
+    func serve(replay: Replay) async throws {
+        guard isDue else { return }
+        nextPoll = .now + Self.pollInterval
+        do { try await takeTurn(replay: replay) } catch {
+            queue = []
+            throw error
+        }
+    }
+
+    private func takeTurn(replay: Replay) async throws {
+        if .now >= nextReview { try await review() }
+        if queue.isEmpty, let requests = try await store.requests() {
+            if !requests.keys.allSatisfy({ contains($0) }) { try await refresh() }
+            queue = index.inArrivalOrder(Array(requests.keys))[...]
+        }
+        if queue.isEmpty { return }
+        guard try await applyErasures() else { return queue.removeAll() }
+        let end = ContinuousClock.now + Self.turn
+        while let id = queue.first, .now < end {
+            try await serveRequest(for: id, replay: replay)
+            queue = queue.dropFirst()
+        }
+    }
+
+    private func serveRequest(for id: String, replay: Replay) async throws {
+        guard let request = try await store.request(for: id) else { return }
+        if var entry = index.entries[id], let action = request.action {
+            if action == .discard { return try await remove(id) }
+            var reason = "the dead letter's payload is incomplete"
+            if let payload = try await payload(of: entry.letter) {
+                guard let refusal = try await replay(payload, entry) else {
+                    return try await remove(id)
+                }
+                reason = refusal
+            }
+            entry.letter.reason = Self.abridge(reason)
+            // A letter without a sequence is ordered by this time.
+            if entry.letter.sequence != nil { entry.letter.failedMs = WallClock.milliseconds }
+            try await store.update([entry.letter])
+            index.insert(entry)
+        }
+        try await store.removeRequest(for: id, etag: request.etag)
+    }
+
+    private func review() async throws {
+        try await refresh()
+        try await applyErasures()
+        try await store.removeHistories(except: index.records)
+        let stranded = monitor.reading.status.strandedLetters(
+            among: try await store.statuses(), nowMs: WallClock.milliseconds)
+        monitor.setWarning("stranded_letters", stranded)
+        nextReview = .now + Self.reviewInterval
+    }
+
+    /// Follows what operators and another process of this name have done to the letters.
+    private func refresh() async throws {
+        let (letters, invalid) = try await store.letters()
+        monitor.setWarning("invalid_letter", invalid.first.map { "\($0) is no valid dead letter" })
+        for id in Set(index.entries.keys).subtracting(letters.map(\.id)) { index.remove(id) }
+        if index.entries.isEmpty { try await insertSmall(among: letters) }
+        for letter in letters {
+            if var entry = index.entries[letter.id], entry.letter.sequence == letter.sequence {
+                entry.letter = letter
+                index.insert(entry)
+            } else {
+                try await insert(letter, payload: payload(of: letter))
+            }
+        }
+        monitor.setDeadLetters(letters.count)
+    }
+
+    /// Reads the letters of one part by the page, which saves a start two requests for each.
+    private func insertSmall(among letters: [DeadLetter]) async throws {
+        var wanted: [String: DeadLetter] = [:]
+        for letter in letters where letter.parts == 1 {
+            wanted[store.keys.payload(letter.id, part: 0)] = letter
+        }
+        var after: String?
+        while !wanted.isEmpty {
+            let page = try await store.parts(after: after)
+            for part in page.records {
+                guard let letter = wanted.removeValue(forKey: part.key) else { continue }
+                insert(letter, payload: Self.decode(part.body), storedMs: part.writtenMs)
+            }
+            guard let next = page.next else { return }
+            after = next
+        }
+    }
+
+    /// Returns false if the mesh cannot tell its erasures now, so that a replay has to wait.
+    @discardableResult
+    private func applyErasures() async throws -> Bool {
+        var (erasures, isCurrent) = ([FeedEvent](), true)
+        var failure: String?
+        for name in Set(index.records.map(\.namespace)) where !name.hasPrefix("_") {
+            do {
+                guard try await store.mesh.mergeKind(of: name) != nil else { continue }
+                erasures += try await store.mesh.erasures(in: name)
+            } catch {
+                try Task.checkCancellation()
+                failure = "erasures in '\(name)' do not reach the dead letters: \(describe(error))"
+                if (error as? Problem)?.refusesRequest != true { isCurrent = false }
+            }
+        }
+        monitor.setWarning("letter_erasures", failure)
+        for erasure in erasures where !appliedErasures.contains(erasure.id) {
+            try await erase(erasure)
+            appliedErasures.insert(erasure.id)
+        }
+        return isCurrent
+    }
+
+    private func insert(_ letter: DeadLetter, payload: Payload?) async throws {
+        let storedMs = try await store.storedMs(of: letter) ?? letter.failedMs
+        insert(letter, payload: payload, storedMs: storedMs)
+    }
+
+    private func insert(_ letter: DeadLetter, payload: Payload?, storedMs: UInt64) {
+        index.insert(LetterIndex.Entry(letter, storedMs: storedMs, change: payload.flatMap(change)))
+        appliedErasures = []
+    }
+
+    private func markSuperseded(_ letters: [DeadLetter]) async throws {
+        var entries = letters.filter { $0.superseded != true }.compactMap { index.entries[$0.id] }
+        for position in entries.indices { entries[position].letter.superseded = true }
+        try await store.update(entries.map(\.letter))
+        for entry in entries { index.insert(entry) }
+    }
+
+    /// Nil if it is incomplete or invalid, which a replay reports in the letter.
+    private func payload(of letter: DeadLetter) async throws -> Payload? {
+        try await store.payload(of: letter).flatMap { Self.decode($0) }
+    }
+
+    private static func decode(_ json: Data) -> Payload? {
+        try? JSONDecoder().decode(Payload.self, from: json)
+    }
+
+    private static func abridge(_ text: String) -> String {
+        String(text.unicodeScalars.prefix(textLengthMax))
+    }
+}

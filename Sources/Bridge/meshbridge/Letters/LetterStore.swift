@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import MeshBridgeCore
+import MeshClient
+
+/// Reads and writes the records of one connector's dead letters.
+struct LetterStore: Sendable {
+    static let partBytesMax = 48 << 10
+    private static let batchWritesMax = 1000
+
+    let mesh: MeshSession
+    let keys: ConnectorKeys
+    /// The durability of a letter, which may be a message's only copy.
+    let ack: String?
+
+    private var histories: String { "replay-" + keys.deadLetters }
+
+    /// Also returns the keys of the records that are no valid letters.
+    func letters() async throws -> (letters: [DeadLetter], invalid: [String]) {
+        var (letters, invalid) = ([DeadLetter](), [String]())
+        for record in try await list(keys.deadLetters) {
+            if let letter = try? MeshJSON.decode(DeadLetter.self, from: record.body),
+                record.key == keys.deadLetters + letter.id,
+                (0...LetterIndex.partsMax).contains(letter.parts)
+            {
+                letters.append(letter)
+            } else {
+                invalid.append(record.key)
+            }
+        }
+        return (letters, invalid)
+    }
+
+    /// Nil if a part is missing.
+    func payload(of letter: DeadLetter) async throws -> Data? {
+        var json = Data()
+        for key in partKeys(of: letter) {
+            guard let part = try await mesh.value(key) else { return nil }
+            json += part.body
+        }
+        return json
+    }
+
+    /// A page of the parts of all letters.
+    func parts(after: String?) async throws -> RecordsView {
+        let prefix = String(keys.payload("", part: 0).dropLast("/0".count))
+        return try await mesh.site.ask {
+            try await $0.list(mesh.namespace, prefix: prefix, after: after)
+        }
+    }
+
+    /// The payload dates a letter, because each refusal rewrites the letter's own record.
+    func storedMs(of letter: DeadLetter) async throws -> UInt64? {
+        let key = keys.payload(letter.id, part: 0)
+        return try await mesh.site.ask {
+            try await $0.list(mesh.namespace, prefix: key, limit: 1)
+        }.records.first?.writtenMs
+    }
+
+    /// The letter comes after its parts, so that every listed letter is complete.
+    func add(_ letter: DeadLetter, parts: [ArraySlice<UInt8>], replacing old: DeadLetter?)
+        async throws
+    {
+        var writes: [BatchWrite] = zip(partKeys(of: letter), parts).map { .put($0, $1) }
+        writes.append(try .put(keys.deadLetters + letter.id, json: letter))
+        if let old { writes += partKeys(of: old).dropFirst(parts.count).map(BatchWrite.delete) }
+        try await mesh.write(writes, ack: ack)
+    }
+
+    func update(_ letters: [DeadLetter]) async throws {
+        try await mesh.write(letters.map { try .put(keys.deadLetters + $0.id, json: $0) }, ack: ack)
+    }
+
+    /// The letter goes last, so that no payload remains unlisted.
+    func remove(_ letter: DeadLetter) async throws {
+        try await delete(
+            partKeys(of: letter) + [keys.requests + letter.id, keys.deadLetters + letter.id])
+    }
+
+    /// The requests by letter id, as they were at one moment, or nil while they keep changing.
+    ///
+    /// `meshctl` writes them in arrival order, but they are listed by id. One pass over several
+    /// pages could therefore see a later request and miss an earlier one.
+    func requests() async throws -> [String: DeadLetter.Request?]? {
+        let records = try await list(keys.requests)
+        if !records.isEmpty, try await list(keys.requests).map(\.key) != records.map(\.key) {
+            return nil
+        }
+        let pairs: [(String, DeadLetter.Request?)] = records.map {
+            (String($0.key.dropFirst(keys.requests.count)), .init(rawValue: $0.text ?? ""))
+        }
+        return Dictionary(pairs) { first, _ in first }
+    }
+
+    func request(for id: String) async throws -> (action: DeadLetter.Request?, etag: String)? {
+        try await mesh.value(keys.requests + id).map {
+            (DeadLetter.Request(rawValue: String(decoding: $0.body, as: UTF8.self)), $0.etag)
+        }
+    }
+
+    /// Leaves a request that an operator has replaced meanwhile.
+    func removeRequest(for id: String, etag: String) async throws {
+        do {
+            try await mesh.write([BatchWrite(op: "delete", key: keys.requests + id, ifMatch: etag)])
+        } catch let problem as Problem where problem.code == ErrorCode.preconditionFailed.rawValue {
+        }
+    }
+
+    func history(of record: RecordAddress) async throws -> ReplayHistory {
+        let body = try await mesh.value(histories + record.fingerprint)?.body ?? []
+        // An empty history is safe: it can only keep a letter from being written.
+        return (try? MeshJSON.decode(ReplayHistory.self, from: Data(body))) ?? ReplayHistory()
+    }
+
+    func save(_ history: ReplayHistory, of record: RecordAddress) async throws {
+        try await mesh.write([.put(histories + record.fingerprint, json: history)], ack: ack)
+    }
+
+    func removeHistories(except records: [RecordAddress]) async throws {
+        let stored = Set(try await list(histories).map(\.key))
+        if stored.isEmpty { return }
+        try await delete(Array(stored.subtracting(records.map { histories + $0.fingerprint })))
+    }
+
+    /// The statuses of the site. `meshctl bridge status` reports the records that are invalid.
+    func statuses() async throws -> [ConnectorStatus] {
+        try await list(ConnectorKeys.statusPrefix).compactMap {
+            try? MeshJSON.decode(ConnectorStatus.self, from: $0.body)
+        }
+    }
+
+    private func partKeys(of letter: DeadLetter) -> [String] {
+        (0..<letter.parts).map { keys.payload(letter.id, part: $0) }
+    }
+
+    private func delete(_ keys: [String]) async throws {
+        var options = NodeClient.WriteOptions()
+        options.ack = "local"
+        for chunk in keys.chunks(of: Self.batchWritesMax) {
+            let batch = BatchRequest(
+                namespace: mesh.namespace, writes: chunk.map(BatchWrite.delete))
+            _ = try await mesh.site.ask { [options] in try await $0.batch(batch, options: options) }
+        }
+    }
+
+    private func list(_ prefix: String) async throws -> [RecordView] {
+        try await mesh.site.ask { client in
+            var records: [RecordView] = []
+            try await client.forEachPage(of: mesh.namespace, prefix: prefix) { records += $0 }
+            return records
+        }
+    }
+}

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import MeshClient
+
+extension MeshSession {
+    /// All erasures that a server has applied to a namespace, as hashes.
+    ///
+    /// Release 0.2.0 refuses the request, and so does any server for a token limited to a prefix.
+    func erasures(in namespace: String, sites: [String]? = nil) async throws -> [FeedEvent] {
+        var request = FeedRequest(namespaces: [namespace], sites: sites, follow: false, start: .now)
+        request.erasures = true
+        return try await events(of: request) { $0.type == .erasure }
+    }
+
+    /// Nil if the write's key has neither a value nor a tombstone.
+    func state(before write: MappedWrite) async throws -> ReplayHistory.State? {
+        do {
+            let versions = try await site.ask {
+                try await $0.siblings(write.namespace, write.key, site: write.site)
+            }
+            return versions.records.max { $0.writtenMs < $1.writtenMs }
+                .map { ReplayHistory.State(etag: $0.etag, writtenMs: $0.writtenMs) }
+        } catch let problem as Problem where problem.code == ErrorCode.notFound.rawValue {
+            return try await tombstone(before: write)
+        }
+    }
+
+    /// Only the feed dates a tombstone. It reads the whole scope, so it is asked last.
+    private func tombstone(before write: MappedWrite) async throws -> ReplayHistory.State? {
+        let etag = try await site.ask {
+            try await $0.etag(of: write.key, in: write.namespace, site: write.site)
+        }
+        guard let etag else { return nil }
+        let request = FeedRequest(
+            namespaces: [write.namespace], sites: write.site.map { [$0] }, prefix: write.key,
+            follow: false)
+        let found = try await events(of: request) { $0.key == write.key && $0.etag == etag }
+        return ReplayHistory.State(etag: etag, writtenMs: found.last?.writtenMs ?? .max)
+    }
+
+    private func events(of request: FeedRequest, where isWanted: @Sendable (FeedEvent) -> Bool)
+        async throws -> [FeedEvent]
+    {
+        try await site.ask { client in
+            var (events, isComplete) = ([FeedEvent](), false)
+            for try await page in try await client.feed(request) {
+                events += page.events.filter(isWanted)
+                isComplete = page.caughtUp
+                if let range = page.missing?.first { throw BridgeError(range.message) }
+            }
+            guard isComplete else { throw ClientError.unreachable("the server ended the feed") }
+            return events
+        }
+    }
+}

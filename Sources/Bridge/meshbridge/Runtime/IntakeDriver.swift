@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import MeshBridgeCore
+
+/// Carries out the steps of an `Intake`, and retries in place whatever the mesh fails to do.
+struct IntakeDriver {
+    private static let pollInterval = Duration.milliseconds(100)
+    private static let roomInterval = Duration.seconds(1)
+    /// Gives a letter a later timestamp than the write before it.
+    private static let clockTick = Duration.milliseconds(1)
+
+    private var intake: Intake
+    private let mapper: MessageMapper
+    private let writer: MessageWriter
+    private let letters: DeadLetters<Message>
+    private let monitor: Monitor
+
+    init(
+        plan: RequestPlan, mapper: MessageMapper, writer: MessageWriter,
+        letters: DeadLetters<Message>, monitor: Monitor
+    ) {
+        intake = Intake(plan: plan)
+        (self.mapper, self.writer, self.letters, self.monitor) = (mapper, writer, letters, monitor)
+    }
+
+    /// Returns once the gap and every message are durable.
+    mutating func store(_ received: Received, from connection: SourceConnection) async throws {
+        if let gap = received.gap {
+            try await persist(connection) { try await monitor.reportGap(gap) }
+        }
+        if !received.supersededTopics.isEmpty {
+            try await persist(connection) {
+                try await letters.supersede(subjects: received.supersededTopics)
+            }
+        }
+        intake.hold(received.messages, mapping: mapper.write)
+        defer { monitor.setBlocking(nil, subject: nil) }
+        let batchID = UUID().uuidString
+        var backoff = Backoff()
+        while let step = intake.next() {
+            try await waitForOperator(connection)
+            switch step {
+            case .write(let lanes):
+                guard let error = try await write(lanes, batchID: batchID, connection: connection)
+                else { continue }
+                try await backOff(&backoff, after: error, connection: connection)
+            case .storeLetter(let message, let reason):
+                try await storeLetter(message, reason: reason, connection: connection)
+            case .pause(let reason, let delay):
+                intake.proceed(after: try await pause(reason, for: delay, connection: connection))
+            }
+        }
+    }
+
+    /// A failure is reported, but not thrown: it is no reason to reconnect or to delay messages.
+    func serveRequests() async throws {
+        guard await letters.isDue else { return }
+        do {
+            try await MessageReplayer(mapper: mapper, writer: writer, letters: letters)
+                .serveRequests()
+            monitor.setWarning("letter_requests", nil)
+        } catch {
+            try Task.checkCancellation()
+            monitor.setWarning("letter_requests", "cannot serve dead letters: \(describe(error))")
+        }
+    }
+
+    /// Returns the failure of a lane, if there was one.
+    private mutating func write(
+        _ lanes: [[RequestPlan.Request]], batchID: String, connection: SourceConnection
+    ) async throws -> (any Error)? {
+        let reports = await withTaskGroup(of: MessageWriter.Report.self) { [writer] group in
+            for lane in lanes { group.addTask { await writer.write(lane: lane, batchID: batchID) } }
+            var reports: [MessageWriter.Report] = []
+            for await report in group { reports.append(report) }
+            return reports
+        }
+        let records = reports.flatMap(\.written).map { mapper.address(of: $0) }
+        try await persist(connection) { try await letters.supersede(records) }
+        for (position, outcome) in reports.flatMap(\.outcomes) {
+            intake.record(outcome, at: position)
+        }
+        return reports.compactMap(\.failure).first
+    }
+
+    private mutating func storeLetter(
+        _ message: Message, reason: String, connection: SourceConnection
+    ) async throws {
+        let id = message.fingerprint
+        let isNew = await !letters.contains(id)
+        monitor.setBlocking(nil, subject: nil)
+        defer { monitor.endPause() }
+        try await Task.sleep(for: Self.clockTick)
+        try await persist(connection) {
+            while true {
+                do {
+                    return try await letters.add(
+                        message, id: id, subject: message.topic, reason: reason)
+                } catch let full as DeadLettersFull { monitor.pause(full.description) }
+                try await Task.sleep(for: Self.roomInterval)
+                try await waitForOperator(connection)
+                try await serveRequests()
+            }
+        }
+        intake.recordLetter(isNew: isNew)
+    }
+
+    private func pause(_ reason: String, for delay: Duration?, connection: SourceConnection)
+        async throws -> Intake.Wake
+    {
+        reportBlocking()
+        monitor.pause(reason)
+        monitor.markWaiting(reason)
+        defer { monitor.endPause() }
+        let start = ContinuousClock.now
+        while true {
+            try await Task.sleep(for: Self.pollInterval)
+            try connection.checkFence()
+            if monitor.takeSkip() { return .skipped }
+            if !monitor.isPaused { return .resumed }
+            if let delay, .now > start + delay, !monitor.isPausedByOperator { return .timedOut }
+            try await serveRequests()
+        }
+    }
+
+    private mutating func backOff(
+        _ backoff: inout Backoff, after error: any Error, connection: SourceConnection
+    ) async throws {
+        try connection.checkFence()
+        reportBlocking()
+        monitor.markFailed(error)
+        let end = ContinuousClock.now + backoff.next(jitter: .random(in: 0...1))
+        while monitor.isPausedByOperator || .now < end {
+            try await Task.sleep(for: Self.pollInterval)
+            try connection.checkFence()
+            if monitor.takeSkip() { return intake.proceed(after: .skipped) }
+        }
+    }
+
+    private func waitForOperator(_ connection: SourceConnection) async throws {
+        try connection.checkFence()
+        while monitor.isPausedByOperator {
+            try await serveRequests()
+            try await Task.sleep(for: Self.pollInterval)
+            try connection.checkFence()
+        }
+    }
+
+    private func persist(_ connection: SourceConnection, _ work: () async throws -> Void)
+        async throws
+    {
+        var backoff = Backoff()
+        while true {
+            do { return try await work() } catch {
+                try connection.checkFence()
+                monitor.markFailed(error)
+            }
+            try await Task.sleep(for: backoff.next(jitter: .random(in: 0...1)))
+            try await waitForOperator(connection)
+        }
+    }
+
+    private func reportBlocking() {
+        monitor.setBlocking(intake.blocking?.fingerprint, subject: intake.blocking?.topic)
+    }
+}

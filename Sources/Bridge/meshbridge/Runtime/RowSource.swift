@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+
+/// A source that maps its own messages and keeps its own position, so that many can share a request.
+///
+/// Both methods must work without a connection, because they are also applied to dead letters.
+protocol RowSource: Source {
+    /// Nil if the message is to be ignored.
+    nonisolated func write(for message: Message) throws(BridgeError) -> MappedWrite?
+    /// The message's record, even if its value cannot be written.
+    nonisolated func address(of message: Message) -> RecordAddress?
+}

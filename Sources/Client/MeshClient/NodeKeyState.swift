@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+
+extension NodeClient {
+    /// The ETag of a key's value or of its tombstone. Nil if it has neither.
+    package func etag(of key: String, in namespace: String, site: String?) async throws -> String? {
+        let call = Call(path: Call.target(namespace, key, site: site))
+        for try await case .head(let status, let headers) in try await connection.parts(call) {
+            guard status == 200 || status == 404 else {
+                throw ClientError.unexpected("reading a key returned the status \(status)")
+            }
+            let head = Answer(status: status, headers: headers, body: [])
+            return head.header("ETag")?.filter { $0 != "\"" }
+        }
+        throw ClientError.unreachable("the server sent no response")
+    }
+}

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import Testing
+
+@Suite struct IntakeTests {
+    /// Each topic is a key, and the mapping refuses those that end with `?`.
+    private func holding(_ topics: [String], concurrency: Int = 1, shares: Bool = false) -> Intake {
+        var intake = Intake(plan: RequestPlan(concurrency: concurrency, sharesRequests: shares))
+        let messages = topics.enumerated().map { Message(topic: $1, body: Array("\($0)".utf8)) }
+        intake.hold(messages) { message throws(BridgeError) in
+            if message.topic.hasSuffix("?") { throw BridgeError("unmapped") }
+            return MappedWrite(namespace: "n", site: nil, key: message.topic, effect: .delete)
+        }
+        return intake
+    }
+
+    private func storeLetters(_ intake: inout Intake, areNew: Bool = true) -> Int {
+        var count = 0
+        while case .storeLetter? = intake.next() {
+            intake.recordLetter(isNew: areNew)
+            count += 1
+        }
+        return count
+    }
+
+    @Test(arguments: [1, 3])
+    func `each key's messages become durable once and in order`(concurrency: Int) {
+        let topics = ["a", "b", "a", "c", "b", "a", "c", "b"]
+        for refused in 0..<(1 << topics.count) {
+            var (intake, durable) = (holding(topics, concurrency: concurrency), [Int]())
+            while let step = intake.next() {
+                switch step {
+                case .write(let lanes):
+                    for lane in lanes.reversed() {
+                        for (position, _) in lane.joined() {
+                            let isRefused = refused & (1 << position) != 0
+                            intake.record(isRefused ? .refused("no") : .written, at: position)
+                            if isRefused { break }
+                            durable.append(position)
+                        }
+                    }
+                case .storeLetter(let message, _):
+                    durable.append(Int(String(decoding: message.body ?? [], as: UTF8.self)) ?? -1)
+                    intake.recordLetter(isNew: true)
+                case .pause:
+                    Issue.record("a short run paused the source")
+                    return
+                }
+            }
+            for key in Set(topics) {
+                let expected: [Int] = topics.indices.filter { topics[$0] == key }
+                #expect(durable.filter { topics[$0] == key } == expected)
+            }
+        }
+    }
+
+    @Test func `a resume starts a new run, and a skip or a timeout passes one message`() {
+        var intake = holding(Array(repeating: "a?", count: 40))
+        var counts = [storeLetters(&intake)]
+        for wake in [Intake.Wake.timedOut, .skipped, .resumed] {
+            intake.proceed(after: wake)
+            counts.append(storeLetters(&intake))
+        }
+        #expect(counts == [10, 1, 1, 10])
+    }
+
+    @Test func `messages that are letters already make no run`() {
+        var intake = holding(Array(repeating: "a?", count: 40))
+        let count = storeLetters(&intake, areNew: false)
+        #expect(count == 40)
+    }
+
+    @Test func `rows share requests up to the first one that is refused`() {
+        var intake = holding((0..<2500).map { "k\($0)" } + ["a?", "b"], shares: true)
+        var sizes: [Int] = []
+        if case .write(let lanes)? = intake.next() { sizes = lanes.joined().map(\.count) }
+        #expect(sizes == [1000, 1000, 500])
+    }
+
+    @Test func `a source needs a grant for its records and one for its letters`() throws {
+        try WriteGrants(["own:w", "prices:a:eu/"]).require(target: "prices", letters: "own")
+        try WriteGrants(["*:w"]).require(target: nil, letters: "own")
+        for grants in [["*:r", "own:w"], ["prices:w", "own:r"]] {
+            for target in ["prices", nil] {
+                #expect(throws: BridgeError.self) {
+                    try WriteGrants(grants).require(target: target, letters: "own")
+                }
+            }
+        }
+    }
+}
