@@ -2,6 +2,8 @@
 """The everyday faults of targets, which every sink and source survives. Mix these classes into a suite."""
 
 import json
+from datetime import datetime
+from hashlib import blake2b
 
 from harness import eventually
 
@@ -11,6 +13,30 @@ ROOM = 40
 
 def numbered(count):
     return [f"order/{number:04}" for number in range(count)]
+
+
+def is_erased(event, notice):
+    """The manual's rule for a consumer of CloudEvents, without the clause for wrong clocks."""
+    erased = notice["data"]
+
+    def matches(target):
+        rest = bytes.fromhex(erased["salt"]) + event["subject"].encode()[: target.get("prefix")]
+        data = bytes.fromhex(erased["domain"]) + len(rest).to_bytes(8, "little") + rest
+        return blake2b(data, digest_size=32).hexdigest() == target["hash"]
+
+    is_earlier = round(datetime.fromisoformat(event["time"]).timestamp() * 1000) <= erased["before_ms"]
+    return event["source"] == notice["source"] and is_earlier and any(map(matches, erased["targets"]))
+
+
+def archived_keys(bodies):
+    """The keys that remain in an archive of these CloudEvents."""
+    archive = []
+    for event in map(json.loads, bodies):
+        if event["type"] == "holdfast.scope.erased":
+            archive = [kept for kept in archive if not is_erased(kept, event)]
+        elif event["type"] in ("holdfast.entry.appended", "holdfast.record.updated"):
+            archive.append(event)
+    return {event["subject"] for event in archive}
 
 
 class SinkFaults:
@@ -37,7 +63,7 @@ class SinkFaults:
         return self.sink(*namespaces)
 
     def retained_keys(self):
-        """The keys whose values remain at the target or, behind a queue, at a consumer that applies erasures."""
+        """The keys whose values remain at the target or, behind a queue, in `archived_keys`."""
         return set(self.state())
 
     def append(self, namespace, keys):

@@ -31,6 +31,9 @@ class WebhookTests(WebhookFixture, faults.SinkFaults, suite.SinkSuite, unittest.
         self.respond_first(*[lambda request: request.reply(404)] * 3)
         self.server.start()
 
+    def retained_keys(self):
+        return faults.archived_keys(self.server.bodies.get(f"/{self.name}?a=b", []))
+
     def respond_first(self, *responders):
         """Use each responder once, and then accept. Return the list of the requests' times."""
         times, remaining = [], iter(responders)

@@ -60,6 +60,12 @@ package struct CloudEventEncoder: Sendable {
                 add("data_base64", event.base64 ?? Data(body).base64EncodedString())
             }
         }
+        // Strings and integers always encode.
+        if event.key == nil, let erased = try? event.erased.map({ try MeshJSON.encode($0) }) {
+            add("datacontenttype", "application/json")
+            begin("data")
+            json += erased
+        }
         json.append(UInt8(ascii: "}"))
         return json
     }
@@ -75,6 +81,8 @@ enum CloudEventType: String {
     case retracted = "holdfast.scope.retracted"
     case expired = "holdfast.record.expired"
     case erased = "holdfast.record.erased"
+    /// It has hashes in place of the `subject` that consumers of `erased` rely on.
+    case erasedByHash = "holdfast.scope.erased"
 
     init(_ event: FeedEvent) {
         self =
@@ -84,7 +92,7 @@ enum CloudEventType: String {
             case .complete: .complete
             case .retraction: .retracted
             case .expiry: .expired
-            case .erasure: .erased
+            case .erasure: event.key == nil ? .erasedByHash : .erased
             }
     }
 }

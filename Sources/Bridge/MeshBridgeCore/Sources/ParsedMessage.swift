@@ -32,7 +32,7 @@ struct ParsedMessage {
             throw BridgeError("the message is not a valid CloudEvent 1.0")
         }
         guard let envelope = structured ?? Envelope(headers: message.headers) else { return outer }
-        let isMarker = [.reset, .complete, .retracted, .expired, .erased].contains(envelope.type)
+        let isMarker = ![nil, .appended, .updated, .deleted].contains(envelope.type)
         if isMarker || envelope.source.hasPrefix(ownSource) { return nil }
         return Self(try envelope.unwrap(message), identity: envelope.identity)
     }
