@@ -189,6 +189,7 @@ class Delivery(WebhookFixture, unittest.TestCase):
         with client.socket, client.reader:
             self.assertEqual([json.loads(body)["subject"] for body in client.bodies("NOW")], ["meanwhile", "after"])
 
+    @unittest.skipIf(KILL_ROUNDS == 1, "only with --long")
     def test_kill_repeats_at_most_one_batch(self):
         orders, keys = self.namespace(self.name, "log"), numbered(1600)
         self.append(orders, keys[:800])
@@ -200,3 +201,28 @@ class Delivery(WebhookFixture, unittest.TestCase):
         bridge.start()
         eventually(lambda: len(self.received()) >= len(keys), "the first repeat")
         self.assertIn(self.received()[len(keys) - 1][1], keys[-1000:])
+
+    def test_entries_that_expired_unread_are_a_gap(self):
+        orders = self.namespace(self.name, "log")
+        self.append(orders, ["read"])
+        bridge = self.start(orders)
+        eventually(lambda: bridge.metric("events_total", "out"), "the first entry")
+        bridge.stop()
+        self.append(orders, numbered(7))
+        self.first.ctl("namespace", "set", orders, "--retain=1s", f"--keys={self.mesh.keys}")
+        self.wait_until_gone(orders, numbered(7)[-1])
+        bridge.start()
+        gap = eventually(lambda: self.status("out").get("gap"), "the gap")
+        self.assertIn(f"7 log entries of {orders}@all expired", str(gap))
+
+    def test_token_for_a_prefix_delivers_and_warns_of_missed_erasures(self):
+        orders = self.namespace(self.name, "log")
+        bridge = self.bridge(sinks={"out": self.sink(orders)})
+        grants = [f"--allow={grant}" for grant in (f"{orders}:r:order/", "meshbridge:w", "_mesh:r")]
+        self.first.ctl("token", "create", *grants, "--out=prefix.token")
+        bridge.settings["mesh"]["token_file"] = "prefix.token"
+        self.append(orders, ["other", "order/1"])
+        self.second.stop(signal.SIGKILL)
+        bridge.start()
+        self.assert_entries(["order/1"])
+        eventually(lambda: "missed erasures" in str(self.status("out").get("warnings")), "the warning")

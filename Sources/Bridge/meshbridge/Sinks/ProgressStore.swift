@@ -11,7 +11,7 @@ actor ProgressStore {
 
     private let filter: FeedFilter
     private let connection: SinkConnection
-    private let site: SiteClient
+    private let mesh: MeshSession
     private let monitor: Monitor
     private let ledger: MeshLedger
     /// Nil until it is loaded.
@@ -27,7 +27,7 @@ actor ProgressStore {
         self.filter = filter
         self.connection = connection
         self.monitor = monitor
-        site = mesh.site
+        self.mesh = mesh
         ledger = MeshLedger(mesh: mesh, keys: monitor.keys)
     }
 
@@ -37,7 +37,7 @@ actor ProgressStore {
         guard recorded == nil, filter.startsNow || !connection.isCheckpointing else { return }
         var progress = SinkProgress(try await ledger.load(), filter: filter)
         if filter.startsNow, progress.isNew {
-            progress = try await site.ask(within: .seconds(60)) { [progress] client in
+            progress = try await mesh.site.ask(within: .seconds(60)) { [progress] client in
                 var (progress, request) = (progress, progress.request)
                 request.follow = false
                 for try await page in try await client.feed(request) {

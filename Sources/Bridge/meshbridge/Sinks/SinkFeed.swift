@@ -2,46 +2,64 @@
 
 import MeshBridgeCore
 import MeshClient
+import Synchronization
 
 /// Follows the feed with missed erasures, or without them if the server or the token forbids it.
-struct SinkFeed {
+final class SinkFeed: Sendable {
     /// How long a sink goes without missed erasures before it asks again.
     private static let fallbackPeriod = Duration.seconds(600)
 
     private struct FallbackEnded: Error {}
 
-    let site: SiteClient
-    let monitor: Monitor
+    private let mesh: MeshSession
+    private let monitor: Monitor
+    /// This lasts until the fallback has connected. Each failure moves on to another server, so
+    /// alternating requests might never reach the only one that is up with the right request.
+    private let refusal = Mutex<Problem?>(nil)
+
+    init(mesh: MeshSession, monitor: Monitor) {
+        self.mesh = mesh
+        self.monitor = monitor
+    }
 
     /// Returns when the caller should call it again, with the progress of that time.
     func follow(from progress: SinkProgress, consume: PageBuffer.Consumer) async throws {
+        if let problem = refusal.withLock({ $0 }) {
+            return try await follow(progress.request, despite: problem, consume: consume)
+        }
         var hasPage = false
         do {
-            try await PageBuffer.follow(progress.requestWithErasures, at: site) { batch, buffer in
+            try await PageBuffer.follow(progress.requestWithErasures, at: mesh.site) {
+                batch, buffer in
                 if batch.progress != nil, !exchange(&hasPage, with: true) {
                     monitor.setWarning("missed_erasures", nil)
                 }
                 try await consume(batch, buffer)
             }
         } catch let problem as Problem where !hasPage && problem.mayRefuseErasures {
-            try await follow(progress.request, despite: problem, consume: consume)
+            refusal.withLock { $0 = problem }
         }
     }
 
     private func follow(
         _ request: FeedRequest, despite problem: Problem, consume: PageBuffer.Consumer
     ) async throws {
-        let cause = problem.status == 403 ? describe(problem) : "the server is older than 0.3.0"
+        let cause = problem.status == 403 ? describe(problem) : "a server is older than 0.3.0"
         let end = ContinuousClock.now + Self.fallbackPeriod
         do {
-            try await PageBuffer.follow(request, at: site) { batch, buffer in
+            try await PageBuffer.follow(request, at: mesh.site) { batch, buffer in
                 if batch.progress != nil {
+                    refusal.withLock { $0 = nil }
                     monitor.setWarning(
                         "missed_erasures", "cannot receive missed erasures: \(cause)")
                 }
                 try await consume(batch, buffer)
                 if batch.isCaughtUp, ContinuousClock.now >= end { throw FallbackEnded() }
             }
+        } catch let problem as Problem where problem.mayRefuseErasures {
+            // The erasures were not the cause.
+            refusal.withLock { $0 = nil }
+            throw problem
         } catch is FallbackEnded {}
     }
 }

@@ -15,6 +15,7 @@ final class SinkRunner: Sendable {
     private let skippedOrigins: Set<String>
     private let mesh: MeshSession
     private let monitor: Monitor
+    private let feed: SinkFeed
     private let connection: SinkConnection
     private let progress: ProgressStore
     private let letters: SinkLetters
@@ -30,6 +31,7 @@ final class SinkRunner: Sendable {
         self.skippedOrigins = skippedOrigins
         self.mesh = mesh
         self.monitor = monitor
+        feed = SinkFeed(mesh: mesh, monitor: monitor)
         connection = SinkConnection(sink, monitor: monitor)
         progress = ProgressStore(
             filter: filter, connection: connection, mesh: mesh, monitor: monitor)
@@ -72,8 +74,7 @@ final class SinkRunner: Sendable {
             letters.receipts.load(start.progress)
             var planner = DeliveryPlanner(skippedOrigins: skippedOrigins)
             var hasPage = false
-            try await SinkFeed(site: mesh.site, monitor: monitor).follow(from: start) {
-                batch, buffer in
+            try await feed.follow(from: start) { batch, buffer in
                 if batch.progress != nil {
                     try await deliver(batch, from: buffer, planner: &planner)
                     hasPage = true
