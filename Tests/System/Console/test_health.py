@@ -140,7 +140,7 @@ class Health(ConsoleTest):
         found = [(row["connector"], problem["kind"]) for row in rows for problem in row["problems"]]
         self.assertCountEqual(found, [(kind, kind) for kind in cases])
         self.open(self.centre, self.operator)
-        self.see("Standby", "7 entries expired")
+        self.see("Standby", "7 entries expired", "The connector gap has missed some data")
         for name in [*cases, "well"]:
             shown = self.find(f"//tr[.//span[.='all/{name}']]").text
             self.assertEqual({kind for kind, (label, _) in cases.items() if label in shown}, {name} - {"well"})

@@ -8,7 +8,7 @@ import Synchronization
 
 /// Publishes which erasures a sink's target has confirmed, for `meshctl erasures`.
 ///
-/// The receipts are copied from the progress, so a restart or a standby writes any that are missing.
+/// The receipts come from the progress, so a restart or a standby writes any that are missing.
 final class ErasureReceipts: Sendable {
     private static let entry = "erasures"
     private static let interval = Duration.milliseconds(500)

@@ -27,7 +27,7 @@ struct Why: AsyncParsableCommand {
     @OptionGroup var output: Output
     @Argument(
         help:
-            "A server (NAME or SITE/NAME), a namespace, a scope such as orders@site/s12, or a dialled HOST:PORT."
+            "A server (NAME or SITE/NAME), a namespace, a scope such as orders@site/s12, a connector ([SITE/]BRIDGE/CONNECTOR), or a dialled HOST:PORT."
     ) var subject: String
 
     func run() async throws {

@@ -197,7 +197,7 @@ private struct NodeMetrics {
             gauge("site_servers_alive", "Reachable servers of a site.") { $0.alive },
             gauge("site_trouble", "Health issues of a site.") { $0.issues.count },
             gauge("site_connector_issues", "Health issues of an online site's connectors.") {
-                connectors[$0.site]?.count
+                connectors[$0.site, default: []].count
             },
             gauge("site_versions", "Different meshd versions at a site.") { $0.versions.count },
             gauge("site_behind_records", "Most records that a site's server lacks.") {

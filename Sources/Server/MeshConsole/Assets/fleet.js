@@ -57,6 +57,12 @@ const pollSites = (page) =>
 
 /** @typedef {Site & {connectors: Connector[]}} Entry */
 
+/** @param {Site} site @param {Connector[]} connectors */
+const hasOnlyConnectorFaults = ({ state, trouble }, connectors) =>
+  state === "troubled"
+    ? trouble.every(({ issue }) => issue.code.startsWith("connector_"))
+    : state === "well" && connectors.some(needsAttention);
+
 /** @param {Site[]} sites @param {Connector[]} connectors @returns {Entry[]} */
 function join(sites, connectors) {
   /** @type {Map<string, Connector[]>} */
@@ -68,7 +74,7 @@ function join(sites, connectors) {
       return {
         ...site,
         connectors: own,
-        state: site.state === "well" && own.some(needsAttention) ? "connector" : site.state,
+        state: hasOnlyConnectorFaults(site, own) ? "connector" : site.state,
       };
     })
     .sort((a, b) => ORDER.indexOf(a.state) - ORDER.indexOf(b.state));
