@@ -27,6 +27,7 @@ class Delivery(WebhookFixture, unittest.TestCase):
         return bridge
 
     def control(self, action, *more):
+        eventually(lambda: self.status("out"), "the first status")
         self.first.ctl("bridge", action, f"{self.name}/out", *more)
 
     def received(self):
