@@ -33,7 +33,9 @@ class CheckTests(WebhookFixture, unittest.TestCase):
         expected |= {"lag_events": 0, "lag_seconds": 0, "dead_letters": 0, "error": None}
         varying = {"updated_ms", "instance", "process", "erasures"}
         path = f"/v1/records/meshbridge/status/{self.name}/out"
-        self.assert_becomes(lambda: {k: v for k, v in self.first.http("GET", path).json().items() if k not in varying}, expected)
+        self.assert_becomes(
+            lambda: {k: v for k, v in self.first.http("GET", path).json().items() if k not in varying}, expected
+        )
 
     def test_replay_does_not_undo_a_later_state(self):
         menu = self.namespace(self.name, "register")

@@ -156,7 +156,7 @@ class OperationsTests(WebhookFixture, unittest.TestCase):
         self.expect("running")
 
     def test_reload_adopts_only_a_working_token(self):
-        self.started()
+        bridge = self.started()
         file = self.sandbox.path / f"{self.name}.token"
         file.write_text("mistyped\n")
         self.assertIn("did not reload", self.ctl("reload", self.name, code=1))
@@ -164,6 +164,7 @@ class OperationsTests(WebhookFixture, unittest.TestCase):
         file.write_text(self.first.admin("POST", "/v1/tokens", grants).json()["secret"])
         self.ctl("reload", self.name)
         self.first.ctl("token", "revoke", self.name)
+        eventually(lambda: bridge.metric("failures_total", "out"), "the end of the old token's feed", 60)
         self.put(self.name, "a", 1)
         self.assert_becomes(self.state, {"a": 1})
         self.ctl("pause", self.out)
