@@ -13,7 +13,7 @@ actor KafkaSink: Sink {
     private static let defaults = [
         ("enable.idempotence", "true"), ("acks", "all"), ("linger.ms", "2"),
         ("message.timeout.ms", "30000"), ("partitioner", "murmur2_random"),
-        // Otherwise the producer goes on after a failed record batch, and later records overtake it.
+        // Otherwise later records overtake a failed record batch.
         ("enable.gapless.guarantee", "true"),
     ]
     private static let refusals = [
@@ -154,7 +154,7 @@ actor KafkaSink: Sink {
     }
 
     private func awaitReports(of round: inout ProduceRound, on client: KafkaClient) throws {
-        // Reports still arrive after the client has failed, and each confirmation saves a duplicate.
+        // Reports still arrive after a failure, and each confirmation saves a duplicate.
         var failed: (error: any Error, deadline: ContinuousClock.Instant)?
         while round.pending > 0, failed.map({ .now < $0.deadline }) != false {
             try Task.checkCancellation()
