@@ -3,7 +3,7 @@
 /// Notices that another client uses the same client id, and leaves the session to it for a while.
 ///
 /// A broker drops the older connection, so two clients that reconnect at once would both starve.
-/// Many brokers give no reason, and repeated drops between successful connections are the only sign.
+/// Many brokers give no reason, and repeated drops between successful connections are the sign.
 package struct MQTTContention: Sendable {
     private static let dropsMax = 3
     private static let interval = Duration.seconds(30)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Finds the retained messages that an erasure covers, among the packets that follow a subscription.
+/// Finds the retained messages that an erasure covers, among the packets after a subscription.
 ///
 /// MQTT does not mark the end of the retained messages, and an ACL can withhold them silently. So
 /// the sink publishes the erasure's event after subscribing, and expects to receive it back.

@@ -1,17 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// JetStream's response to a publication.
-package enum StreamResponse: Equatable, Sendable {
-    package static let tooLarge: UInt32 = 10_054
-    static let wrongStream: UInt32 = 10_060
-    static let wrongLastID: UInt32 = 10_070
-    static let duplicateInProcess: UInt32 = 10_158
-
-    case stored(sequence: UInt64)
-    case duplicate(sequence: UInt64)
-    case failed(code: UInt32, reason: String)
-}
-
 /// Decides how a sink publishes so that a full stream neither reorders nor loses events.
 ///
 /// In a chain, each message names its predecessor in `Nats-Expected-Last-Msg-Id`, so the server

@@ -40,7 +40,8 @@ package struct PublishedErasure: Sendable {
     /// Omits the data, which comes last and may be nested too deeply to parse.
     private static func attributes(of body: [UInt8]) -> JSONObject? {
         let data = body.firstRange(of: Array(#","datacontenttype":"#.utf8))
-        return try? JSONObject(data.map { Array(body[..<$0.lowerBound]) + [UInt8(ascii: "}")] } ?? body)
+        return try? JSONObject(
+            data.map { Array(body[..<$0.lowerBound]) + [UInt8(ascii: "}")] } ?? body)
     }
 }
 

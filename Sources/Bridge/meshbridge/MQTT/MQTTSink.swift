@@ -91,11 +91,15 @@ actor MQTTSink: Sink {
         let (filter, id) = (route.filter(for: event), UInt16(MQTTPublisher.inFlightMax + 1))
         connection.send(connection.requests.subscribe(to: [filter], id: id) + packet)
         var search = RetainedSearch(erasure, event: encoder.encode(delivery))
-        var progressAt = ContinuousClock.now
-        while .now < progressAt + search.timeout {
+        // Only the time spent waiting counts, so that a stalled process does not end the search.
+        let poll = Duration.milliseconds(100)
+        var silence = Duration.zero
+        while silence < search.timeout {
             try Task.checkCancellation()
-            for packet in try await connection.acknowledgedPackets(within: .milliseconds(100))
-            where search.add(packet) { progressAt = .now }
+            let began = ContinuousClock.now
+            let packets = try await connection.acknowledgedPackets(within: TimeAmount(poll))
+            silence += min(poll, .now - began)
+            for packet in packets where search.add(packet) { silence = .zero }
         }
         guard let outcome = search.outcome else {
             throw BridgeError("MQTT: timed out waiting for the broker")

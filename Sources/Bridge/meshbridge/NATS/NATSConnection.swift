@@ -12,18 +12,6 @@ final class NATSConnection {
         let body: [UInt8]
     }
 
-    /// The members that the responses of JetStream share.
-    struct Response: Decodable {
-        struct Failure: Decodable {
-            let err_code: UInt32?
-            let description: String?
-        }
-
-        let seq: UInt64?
-        let duplicate: Bool?
-        let error: Failure?
-    }
-
     /// The server lacks a permission for the request, or forbids it for the stream.
     struct Denial: Error, CustomStringConvertible { let description: String }
 
@@ -167,7 +155,6 @@ final class NATSConnection {
             if status != NATS_MAX_PAYLOAD { try Self.check(status) }
             outcomes.append(status == NATS_OK ? nil : tooLarge)
         }
-        let decoder = JSONDecoder()
         var missing = outcomes.count { $0 == nil }
         while missing > 0 {
             var reply: OpaquePointer?
@@ -180,17 +167,9 @@ final class NATSConnection {
             let subject = String(cString: natsMsg_GetSubject(reply))
             guard let index = Int(Substring(subject.utf8.dropFirst(inbox.utf8.count + 1))),
                 outcomes.indices.contains(index), outcomes[index] == nil,
-                let ack = try? decoder.decode(
-                    Response.self, from: Data(natsBody(of: reply))),
-                ack.error != nil || ack.seq != nil
+                let response = StreamResponse(natsBody(of: reply))
             else { continue }
-            let sequence = ack.seq ?? 0
-            outcomes[index] =
-                ack.error.map {
-                    .failed(code: $0.err_code ?? 0, reason: "NATS: \($0.description ?? "error")")
-                }
-                ?? (ack.duplicate == true
-                    ? .duplicate(sequence: sequence) : .stored(sequence: sequence))
+            outcomes[index] = response
             missing -= 1
         }
         return outcomes.compactMap(\.self)

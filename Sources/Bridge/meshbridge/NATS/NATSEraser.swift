@@ -24,7 +24,7 @@ struct NATSEraser {
             let data: Data?
         }
 
-        let error: NATSConnection.Response.Failure?
+        let error: StreamResponse.Failure?
         let total: Int?
         let state: State?
         let message: Stored?

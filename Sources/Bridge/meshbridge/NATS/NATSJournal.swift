@@ -50,7 +50,7 @@ struct NATSJournal {
     /// Throws if another bridge has taken over, which it can only after a silence of this one.
     mutating func requireHeld() throws {
         let now = ContinuousClock.now
-        guard now - heldAt > .milliseconds(Self.takeoverMs / 2) else { return }
+        guard heldAt.duration(to: now) > .milliseconds(Self.takeoverMs / 2) else { return }
         guard try stream.requireState().last == last else { throw Self.takenOver }
         heldAt = now
     }

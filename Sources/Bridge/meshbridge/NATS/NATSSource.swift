@@ -44,7 +44,9 @@ actor NATSSource: Source {
         let consumer = try connect()
         try NATSAccount.checkCreation(of: [(consumer.stream, blueprint)])
         try consumer.probe("INFO")
-        if try consumer.state() == nil { try consumer.probe("DURABLE.CREATE") }
+        if try consumer.stream.state() == nil || consumer.state() == nil {
+            try consumer.probe("DURABLE.CREATE")
+        }
         try consumer.probe("MSG.NEXT")
     }
 
