@@ -2,21 +2,37 @@
 """The NATS JetStream sink and source, with nats-py."""
 
 import asyncio
+import contextlib
+import json
 import logging
+import re
 import signal
 import ssl
 import time
 import unittest
 
+import faults
 import nats
 import suite
+from harness import eventually, free_port
 from harness.brokers import NatsServer
+from harness.brokers.nats import Client
 from harness.brokers.servers import PASSWORD, USER
 
 logging.getLogger("asyncio").setLevel(logging.ERROR)  # It warns about every closed TLS connection of nats-py.
 
 
-class NatsTests(suite.SourceSuite, suite.ExactlyOnceSuite, unittest.TestCase):
+class ConfiguredServer(NatsServer):
+    def __init__(self, sandbox, name, configuration):
+        super().__init__(sandbox, name=name)
+        self.file, self.url = self.folder / "nats.conf", f"nats://127.0.0.1:{self.port}"
+        self.file.write_text(json.dumps(configuration, indent=1) + "\n")
+
+    def command(self):
+        return [*super().command(), "-c", self.file]
+
+
+class NatsTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, suite.ExactlyOnceSuite, unittest.TestCase):
     @classmethod
     def start_target(cls):
         cls.server = NatsServer(cls.sandbox, cls.tls)
@@ -26,7 +42,7 @@ class NatsTests(suite.SourceSuite, suite.ExactlyOnceSuite, unittest.TestCase):
 
     def setUp(self):
         super().setUp()
-        self.bodies = []
+        self.bodies, self.is_work_queue = [], False
 
     def jetstream(self, work):
         async def ignore(_):
@@ -49,7 +65,7 @@ class NatsTests(suite.SourceSuite, suite.ExactlyOnceSuite, unittest.TestCase):
         return self.connection() | {"namespaces": namespaces, "subject": f"{self.name}.{{site}}.{{key}}"}
 
     def source(self):
-        return self.connection() | {"subject": f"{self.name}.>"}
+        return self.connection() | {"subject": f"{self.name}.>", "consumer": "bridge"}
 
     def loop(self, namespace):
         return self.sink(namespace), self.source()
@@ -66,7 +82,8 @@ class NatsTests(suite.SourceSuite, suite.ExactlyOnceSuite, unittest.TestCase):
                 self.bodies.append(message.data)
 
         try:
-            self.jetstream(read)
+            if not self.is_work_queue:
+                self.jetstream(read)
         except nats.js.errors.NotFoundError:
             return []
         return list(filter(None, map(suite.from_cloud_event, self.bodies)))
@@ -75,6 +92,242 @@ class NatsTests(suite.SourceSuite, suite.ExactlyOnceSuite, unittest.TestCase):
         stream = {"name": self.name, "subjects": [f"{self.name}.>"]}
         self.jetstream(lambda js: js.add_stream(**stream, max_msg_size=10_000))
         return lambda: self.jetstream(lambda js: js.update_stream(**stream, max_msg_size=-1))
+
+    def add_stream(self, **limits):
+        self.jetstream(lambda js: js.add_stream(name=self.name, subjects=[f"{self.name}.>"], **limits))
+
+    def consume(self, count):
+        async def take(js):
+            subscription = await js.pull_subscribe("", "reader", self.name)
+            waiting = (await subscription.consumer_info()).num_pending
+            for message in await subscription.fetch(min(count, waiting)) if waiting else []:
+                self.bodies += [message.data] if message.data else []
+                await message.ack_sync()
+
+        self.jetstream(take)
+
+    def limit(self, sink, room):
+        self.add_stream(retention="workqueue", discard="new", max_msgs=room, duplicate_window=0.1)
+        self.is_work_queue = True
+        return lambda: self.consume(room)
+
+    def deny(self, sink):
+        file = self.sandbox.path / f"{self.name}.password"
+        file.write_text("wrong")
+        sink["password_file"] = str(file)
+        return lambda: file.write_text(PASSWORD)
+
+    def recreate(self, sink):
+        self.jetstream(lambda js: js.delete_stream(self.name))
+        self.bodies = []
+        with contextlib.suppress(nats.js.errors.BadRequestError):  # The bridge may have been faster.
+            self.add_stream()
+
+    def recreate_source(self, source):
+        self.jetstream(lambda js: js.delete_consumer(self.name, source["consumer"]))
+
+    def stored_changes(self):
+        async def read(js):
+            events = []
+            with contextlib.suppress(nats.js.errors.NotFoundError):
+                for sequence in range((await js.stream_info(self.name)).state.last_seq):
+                    with contextlib.suppress(nats.js.errors.NotFoundError):
+                        events.append(json.loads((await js.get_msg(self.name, sequence + 1)).data or "{}"))
+            return [
+                (event["namespace"], event["subject"], event["data"])
+                for event in events
+                if "merge" in event and "data" in event
+            ]
+
+        return self.jetstream(read)
+
+    def retained_keys(self):
+        return {key for _, key, _ in self.stored_changes()}
+
+    def wait_for_gap(self, text):
+        eventually(lambda: text in str(self.status("in").get("gap")), f"a gap with '{text}'")
+
+    def start_server(self, name, **configuration):
+        server = ConfiguredServer(self.sandbox, f"{self.name}-{name}", configuration)
+        server.start()
+        self.addCleanup(server.stop)
+        return server
+
+    def plain_client(self, server):
+        client = Client(server.port)
+        self.addCleanup(client.socket.close)
+        self.addCleanup(client.reader.close)
+        return client
+
+    def test_small_entries_do_not_overtake_a_large_one_and_a_kill_repeats_no_consumed_entry(self):
+        orders, keys = self.namespace(self.name, "log"), faults.numbered(20)
+        keys.insert(10, "large")
+        self.add_stream(retention="workqueue", discard="new", max_bytes=24_000, duplicate_window=0.1)
+        self.is_work_queue = True
+        self.append(orders, keys)
+        bridge = self.bridge(sinks={"out": self.sink(orders)})
+        bridge.start()
+        self.wait_for_error("out")
+        bridge.stop(signal.SIGKILL)
+        self.consume(100)
+        self.assertEqual(self.arrivals(), keys[:10])
+        bridge.start()
+        eventually(lambda: self.consume(100) or keys[-1] in self.arrivals(), "the backlog")
+        self.assert_delivered(bridge, keys)
+
+    def test_two_sinks_share_a_full_stream_in_order(self):
+        logs, keys = [self.namespace(f"{self.name}-{name}", "log") for name in "ab"], faults.numbered(100)
+        make_room = self.limit(None, 50)
+        for log in logs:
+            self.append(log, keys)
+        self.bridge(sinks={log: self.sink(log) for log in logs}).start()
+        eventually(lambda: make_room() or len(self.bodies) >= 200, "the backlog")
+        for log in logs:
+            self.assertEqual([event.key for event in self.events() if event.namespace == log], keys)
+
+    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
+    def test_full_replicated_stream_loses_nothing(self):
+        """NATS 2.10 acknowledges the retry of a refused message as a duplicate."""
+        orders, keys = self.namespace(self.name, "log"), faults.numbered(30)
+        peers = {name: f"127.0.0.1:{free_port()}" for name in "abc"}
+        cluster = {"name": "test", "routes": [f"nats://{address}" for address in peers.values()]}
+        servers = [self.start_server(n, server_name=n, cluster=cluster | {"listen": peers[n]}) for n in peers]
+        eventually(lambda: any("metadata leader" in server.log.read_text() for server in servers), "the election")
+        client = self.plain_client(servers[0])
+
+        def configure(operation, room):
+            stream = {"name": "S", "subjects": ["holdfast.>"], "num_replicas": 3, "discard": "new", "max_msgs": room}
+            return "error" not in client.request(f"$JS.API.STREAM.{operation}.S", json.dumps(stream).encode())
+
+        eventually(lambda: configure("CREATE", 10), "the stream")
+        self.append(orders, keys)
+        self.bridge(sinks={"out": {"type": "nats", "url": servers[0].url, "stream": "S", "namespaces": orders}}).start()
+        eventually(lambda: "maximum messages" in str(self.status("out")), "the full stream")
+        self.assertTrue(configure("UPDATE", 100))
+        self.assert_becomes(lambda: [json.loads(body)["subject"] for body in client.bodies("S")], keys)
+
+    def test_stream_that_was_replaced_and_filled_by_others_is_refilled(self):
+        orders = self.namespace(self.name, "log")
+        self.append(orders, ["early"])
+        bridge = self.bridge(sinks={"out": self.sink(orders)})
+        bridge.start()
+        self.assert_becomes(lambda: bridge.metric("events_total", "out"), 1)
+        bridge.stop()
+        self.recreate(None)
+        self.publish(b"{}")
+        self.append(orders, ["late"])
+        bridge.start()
+        eventually(lambda: "late" in self.retained_keys(), "the new entry")
+        self.assertEqual([key for _, key, _ in self.stored_changes()], ["early", "late"])
+
+    def test_erasure_spares_later_values_and_other_namespaces_on_its_subject(self):
+        erased, other, key = self.namespace(self.name, "log"), self.namespace(f"{self.name}-other", "log"), "a.b/c"
+        for namespace in (erased, other):
+            self.put(namespace, key, "old")
+        bridge = self.bridge(sinks={"out": self.sink(erased, other)})
+        bridge.start()
+        self.assert_becomes(lambda: len(self.stored_changes()), 2)
+        bridge.stop()
+        self.erase(erased, key)
+        self.put(erased, key, "new")
+        bridge.start()
+        self.first.ctl("erasures", "--wait=50")
+        self.assert_becomes(self.stored_changes, [(other, key, "old"), (erased, key, "new")])
+        self.crash_target()
+        self.restart_target()
+        self.assertEqual(self.stored_changes(), [(other, key, "old"), (erased, key, "new")])
+
+    def test_standby_takes_over_from_a_killed_or_frozen_bridge(self):
+        orders, keys = self.namespace(self.name, "log"), faults.numbered(20)
+        self.add_stream(duplicate_window=0.1)
+        first, second = (self.bridge(self.name + suffix, sinks={"out": self.sink(orders)}) for suffix in ("", "-b"))
+        for bridge, state in ((first, "running"), (second, "standby")):
+            bridge.start()
+            bridge.wait_for(state, "out")
+        if suite.KILL_ROUNDS > 1:
+            first.process.send_signal(signal.SIGSTOP)
+            first, second = second, first
+        self.append(orders, keys[:10])
+        self.assert_becomes(self.arrivals, keys[:10])
+        second.process.send_signal(signal.SIGCONT)
+        second.wait_for("standby", "out")
+        first.stop(signal.SIGKILL)
+        self.append(orders, keys[10:])
+        self.assert_delivered(second, keys)
+
+    def test_dropped_messages_and_a_replaced_stream_are_gaps(self):
+        orders, keys = self.namespace(self.name, "log"), faults.numbered(12)
+        self.add_stream(max_msgs=3)
+        for key in keys[:5]:
+            self.send(key=key)
+        bridge = self.start_source(orders)
+        self.assert_becomes(lambda: bridge.metric("events_total", "in"), 3)
+        bridge.stop()
+        self.assertIsNone(self.status("in").get("gap"), "a first start is not a gap")
+        for key in keys[5:]:
+            self.send(key=key)
+        bridge.start()
+        self.wait_for_gap("up to 4 messages")
+        self.assert_becomes(lambda: self.logged_keys(orders), keys[2:5] + keys[9:])
+        bridge.stop()
+        self.recreate(None)
+        bridge.start()
+        self.wait_for_gap("was replaced")
+
+    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
+    def test_held_message_is_not_redelivered_and_drops_behind_it_are_a_gap(self):
+        orders = self.namespace(self.name, "log", "site")
+        self.add_stream(max_msgs=3)
+        bridge = self.start_source(orders, ack="site:2")
+        self.second.stop(signal.SIGKILL)
+        self.send(key="held")
+        bridge.wait_for("retrying", "in")
+
+        async def compete(js):
+            await (await js.pull_subscribe_bind("bridge", self.name)).fetch(1, timeout=7)
+
+        self.assertRaises(TimeoutError, self.jetstream, compete)
+        for key in faults.numbered(5):
+            self.send(key=key)
+        self.start_meshd(self.second)
+        self.wait_for_gap("up to 2 messages")
+
+    def test_check_tests_permissions_and_limits_and_a_limited_account_works(self):
+        orders = self.namespace(self.name, "log")
+        denied = {"create": "$JS.API.STREAM.CREATE.", "purge": "$JS.API.STREAM.PURGE.", "journal": "_meshbridge."}
+        denied["pull"] = "$JS.API.CONSUMER.MSG.NEXT."
+        users = [{"user": "all", "password": PASSWORD}] + [
+            {"user": user, "password": PASSWORD, "permissions": {"publish": {"deny": [f"{prefix}>"]}}}
+            for user, prefix in denied.items()
+        ]
+        account = {"jetstream": {"max_bytes_required": True, "max_streams": 2}, "users": users}
+        server = self.start_server("limited", accounts={"A": account}, no_auth_user="all")
+        client = self.plain_client(server)
+        common = {"type": "nats", "url": server.url, "stream": "S", "max_bytes": 1 << 20, "username": "all"}
+        common["password_file"] = str(self.tls.password_file)
+        sink = common | {"namespaces": orders}
+        source = common | {"namespace": orders, "key": "in", "subject": "holdfast.>"}
+        sinks = {user: sink | {"username": user} for user in ("create", "purge", "journal")}
+        sinks["unlimited"] = sink | {"max_bytes": None}
+        bridge = self.bridge(sinks=sinks, sources={"pull": source | {"username": "pull"}})
+        report = bridge.check().stdout
+        for name, cause in (denied | {"unlimited": "set 'max_bytes'"}).items():
+            self.assertRegex(report, f"failed +\\w+ {name}.*{re.escape(cause)}")
+        self.assertEqual(client.request("$JS.API.INFO")["streams"], 0)
+
+        bridge.settings |= {"sinks": {"out": sink}, "sources": {"in": source}}
+        self.append(orders, ["order"])
+        bridge.start()
+        self.assert_becomes(lambda: [bridge.metric("events_total", name) for name in ("in", "out")], [1, 1])
+        bridge.stop()
+
+        def contents():
+            return {s["config"]["name"]: s["state"] for s in client.request("$JS.API.STREAM.LIST")["streams"]}
+
+        before = contents()
+        self.assertEqual((bridge.check().returncode, contents()), (0, before))
+        bridge.settings["sinks"]["more"] = sink
+        self.assertIn("allows only 2 streams", bridge.check().stdout)
 
     def test_backlog_arrives_once_despite_kills_in_the_middle(self):
         # The shortest window, so that the server's deduplication hides nothing.

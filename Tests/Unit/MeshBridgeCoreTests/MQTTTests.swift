@@ -5,7 +5,8 @@ import Testing
 
 @Suite struct MQTTTests {
     @Test func `a publication has the layout of the specification`() {
-        let packet = MQTTRequest(.v5).publish([7], topic: "a", id: 258, contentType: "t", retains: false)
+        let packet = MQTTRequest(.v5).publish(
+            [7], topic: "a", id: 258, contentType: "t", retains: false)
         #expect(packet == [0x32, 11, 0, 1, 0x61, 1, 2, 4, 0x03, 0, 1, 0x74, 7])
     }
 
@@ -18,7 +19,8 @@ import Testing
         var decoder = MQTTDecoder(.v5)
         let packets = try stream.chunks(of: size).flatMap { try decoder.decode(Array($0)) }
         try #require(packets.count == 3)
-        guard case .message(let message, id: 5, isRetained: true) = packets[0], case .pong = packets[1],
+        guard case .message(let message, id: 5, isRetained: true) = packets[0],
+            case .pong = packets[1],
             case .published(id: 6, let reason) = packets[2]
         else {
             Issue.record("\(packets)")
