@@ -218,6 +218,12 @@ extension Store: SnapshotSource {
         }
     }
 
+    /// Whether any key has the prefix, even a deleted one. Unlike `list`, this reads no values.
+    package func hasKeys(in scope: Scope, prefix: [UInt8]) throws -> Bool {
+        try read(allOf: scope) { try $0.keys(in: scope, from: prefix, including: true, limit: 1) }
+            .contains { $0.starts(with: prefix) }
+    }
+
     /// Keys of which anything lives, deletions among them, in key order.
     package func states(
         _ scope: Scope, after: RecordKey?, limit: Int

@@ -155,14 +155,18 @@ class Fleet(unittest.TestCase):
         erasure = erase(self.mesh, self.centre, "people", "x", "--site=shop")
         self.assertEqual(holders(self.centre, erasure), {f"shop/{b}/out": state for b, state in expected.items()})
         eventually(lambda: "2/5" in self.centre.ctl("erasures", check=False).stdout, "both servers' receipts")
+        advice = self.centre.ctl("erasures", erasure, check=False).stderr
+        self.assertIn("meshctl delete meshbridge status/BRIDGE/CONNECTOR --site SITE", advice)
+        self.shop.ctl("delete", "meshbridge", "status/old/out", "--site", "shop")
+        eventually(lambda: "shop/old/out" not in holders(self.centre, erasure), "the retired sink to go")
         self.assertEqual(holders(self.centre, erase(self.mesh, self.centre, "people", "x", "--site=hq")), {})
 
     def test_feed_counts_the_entries_that_expired_unread(self):
         policy = ["--audience=all", "--writers=any", "--merge=log", "--retain=3s"]
         self.centre.ctl("namespace", "create", "orders", f"--keys={self.mesh.keys}", *policy)
 
-        def read(progress, server=self.centre):
-            request = {"namespaces": ["orders"], "follow": False, "progress": progress}
+        def read(progress, server=self.centre, namespace="orders"):
+            request = {"namespaces": [namespace], "follow": False, "progress": progress}
             pages = [json.loads(line) for line in server.http("POST", "/v1/changes", request).body.splitlines()]
             for page in pages:
                 progress["cursor"] = page["progress"]["cursor"]
@@ -179,6 +183,8 @@ class Fleet(unittest.TestCase):
         for server in (self.centre, self.shop):
             eventually(lambda s=server: s.http("GET", "/v1/records/orders").json()["records"] == [], "expiry", 90)
         self.assertEqual([read(early), read(moving, self.shop), read(late), read({})], [6, 3, 0, 0])
+        widened = {}
+        self.assertEqual([read(widened, namespace="people"), read(widened)], [0, 0])
         self.centre.http("PUT", "/v1/records/orders/next", 1)
         self.assertEqual([read(middle), read(middle), read(early)], [5, 0, 0])
 

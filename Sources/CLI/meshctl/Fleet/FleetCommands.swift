@@ -14,7 +14,7 @@ struct Sites: AsyncParsableCommand {
             States:
               dark      no server is reachable
               partly    some servers are unreachable
-              troubled  a server has a fault
+              troubled  a server or a connector has a fault
               behind    records or a release are stuck on their way
               unknown   a server has sent no recent report
               well      healthy

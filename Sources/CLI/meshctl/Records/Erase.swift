@@ -80,10 +80,7 @@ struct Erase: AsyncParsableCommand {
         guard open.isEmpty else {
             for view in open { Erasures.show(view, noHeaders: false) }
             let awaitsServers: Bool = open.contains { view in
-                let sinks: Int = (view.connectors ?? []).count {
-                    !["done", "former"].contains($0.state)
-                }
-                return view.holders &- view.confirmed > sinks
+                view.holders &- view.confirmed > (view.connectors ?? []).count(where: \.isAwaited)
             }
             guard awaitsServers else {
                 throw Failure("the targets of some connectors have not erased yet", code: 2)

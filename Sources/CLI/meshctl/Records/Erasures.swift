@@ -80,6 +80,11 @@ struct Erasures: AsyncParsableCommand {
         guard !sinks.isEmpty else { return }
         if !noHeaders { Console.line("") }
         Console.table(["SCOPE", "CONNECTOR", "STATE", "NOTE"], sinks, noHeaders: noHeaders)
+        if view.connectors?.contains(where: \.isAwaited) == true {
+            Console.complain(
+                "if SITE/BRIDGE/CONNECTOR is retired, erase at its target, then run: meshctl delete meshbridge status/BRIDGE/CONNECTOR --site SITE (or name its mesh.namespace)"
+            )
+        }
     }
 
     private static let sinkNotes = [
@@ -105,6 +110,10 @@ struct Erasures: AsyncParsableCommand {
         "unknown": "its receipts do not reach this server",
         "former": "it is no longer a member; wipe its disk",
     ]
+}
+
+extension ErasureView.Connector {
+    var isAwaited: Bool { state != "done" && state != "former" }
 }
 
 /// Waiting for the servers' receipts.

@@ -45,10 +45,11 @@ struct ConnectorRecord: Sendable {
     /// Blocks on the disk.
     static func all(in scope: Scope, of store: Store) throws -> [ConnectorRecord] {
         let isDefault: Bool = scope.namespace == ConnectorKeys.defaultNamespace
+        let prefix: [UInt8] = Array(ConnectorKeys.statusPrefix.utf8)
+        guard try store.hasKeys(in: scope, prefix: prefix) else { return [] }
         func read(_ limit: Int) throws -> [ConnectorRecord] {
-            try store.list(
-                scope, prefix: Array(ConnectorKeys.statusPrefix.utf8), after: nil, limit: limit
-            ).compactMap { parse($0, isDefault: isDefault) }
+            try store.list(scope, prefix: prefix, after: nil, limit: limit)
+                .compactMap { parse($0, isDefault: isDefault) }
         }
         if !isDefault, try read(foreignMax).isEmpty { return [] }
         var records: [ConnectorRecord] = try read(countMax + 1)

@@ -14,10 +14,13 @@ struct ConnectorScan: Sendable {
     private static let knownBudget = Duration.milliseconds(40)
     /// It searches the other namespaces for this long.
     private static let searchBudget = Duration.milliseconds(2)
+    /// Every health request takes a step, so other sites get at most one part in this of the time.
+    private static let restFactor: Int = 20
 
     private var histories: [Scope: ConnectorHistory] = [:]
     private var known: [Scope] = []
     private var unsearched: [Scope] = []
+    private var restsUntil = Duration.zero
 
     /// The connectors by site. Those of a partitioned centre count for this partition.
     func facts(at store: Store) -> [String: [ConnectorFacts]] {
@@ -38,7 +41,9 @@ struct ConnectorScan: Sendable {
             let scope = Scope(namespace: namespace, audience: .site(store.appSite))
             read(scope, in: store, now: clock.uptime)
         }
-        guard own.ticket.isCentral else { return }
+        let began: Duration = clock.uptime
+        guard own.ticket.isCentral, began >= restsUntil else { return }
+        defer { restsUntil = began + min(clock.uptime - began, Self.knownBudget) * Self.restFactor }
         func scopes(areUsed: Bool) -> [Scope] {
             let used = Set(histories.keys.map(\.namespace) + [ConnectorKeys.defaultNamespace])
             return namespaces.filter { used.contains($0) == areUsed }.flatMap { namespace in

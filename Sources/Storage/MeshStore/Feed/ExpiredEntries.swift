@@ -10,8 +10,7 @@ extension RecordSnapshot {
     func expiredCount(
         among skipped: [Author: [ClosedRange<UInt64>]], in scope: Scope, root: RootDocument
     ) throws -> UInt64 {
-        let states: [KeyState] = try everything(
-            in: PurgeList.scope(for: scope), prefix: PurgeList.prefix(for: scope))
+        let states: [KeyState] = try purgeListStates(of: scope)
         guard !states.isEmpty, let key = BuiltIn.policyKey(of: scope.namespace) else { return 0 }
         // The lists of other merge kinds hold superseded versions, which no consumer misses.
         let bodies: [[UInt8]] = try versions(of: key).map(\.held.record.body)
@@ -28,5 +27,19 @@ extension RecordSnapshot {
             }
         }
         return count
+    }
+
+    /// Whether a live record or a purge list proves that the scope existed at a position.
+    func held(_ scope: Scope, at position: FeedPosition) throws -> Bool {
+        for (log, _) in try heads(in: scope, limit: .max) {
+            let first: FeedPosition? = try firstTold(of: log, after: 0, limit: 1).position
+            if let first, first <= position { return true }
+        }
+        return try purgeListStates(of: scope).flatMap(\.versions)
+            .contains { $0.position <= position }
+    }
+
+    private func purgeListStates(of scope: Scope) throws -> [KeyState] {
+        try everything(in: PurgeList.scope(for: scope), prefix: PurgeList.prefix(for: scope))
     }
 }

@@ -93,8 +93,11 @@ package struct PagedFeed: Sendable {
         for scope in Set(held).union(subscription.scopes.keys).sorted(by: >) {
             let fingerprint = filter.includesScope(scope) ? filter.fingerprint(scope) : nil
             var progress = subscription.scopes[scope] ?? ScopeProgress(filter: fingerprint ?? 0)
-            // A cursor comes with all scopes of its time, so this one has begun since.
-            progress.expectsAll = subscription.cursor != nil && subscription.scopes[scope] == nil
+            // Such a scope has begun since the cursor, unless the consumer has widened its filter.
+            if let cursor = subscription.cursor, subscription.scopes[scope] == nil {
+                progress.expectsAll =
+                    try worth != .valid || !store.read { try $0.held(scope, at: cursor.position) }
+            }
             progress.resume(with: worth, filter: fingerprint)
             if subscription.resets { progress.requireReset() }
             if fingerprint != nil, progress.erasures != ErasureProgress() {
