@@ -11,6 +11,8 @@ import MeshClient
 struct NATSJournal {
     /// A holder that is connected but silent for this long loses the journal.
     private static let takeoverMs: Int64 = 3000
+    /// This is well below the time for a takeover.
+    private static let certainlyHeld = Duration.milliseconds(1500)
     private static let holderHeader = "meshbridge-holder"
     private static let takenOver = BridgeError("NATS: another bridge is running this sink")
 
@@ -50,7 +52,7 @@ struct NATSJournal {
     /// Throws if another bridge has taken over, which it can only after a silence of this one.
     mutating func requireHeld() throws {
         let now = ContinuousClock.now
-        guard heldAt.duration(to: now) > .milliseconds(Self.takeoverMs / 2) else { return }
+        guard heldAt.duration(to: now) > Self.certainlyHeld else { return }
         guard try stream.requireState().last == last else { throw Self.takenOver }
         heldAt = now
     }
