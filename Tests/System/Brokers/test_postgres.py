@@ -111,6 +111,18 @@ class PostgresTests(PostgresFixture, faults.SinkFaults, suite.ExactlyOnceSuite, 
         self.first.ctl("bridge", "resume", f"{self.name}/out")
         self.assert_delivered(bridge, keys)
 
+    def test_restart_of_a_paused_sink_changes_no_row_twice(self):
+        orders, keys = self.namespace(self.name, "log"), faults.numbered(30)
+        bridge = self.start_sinks(out=self.sink(orders))
+        self.sql(f"ALTER TABLE {self.table} ADD CONSTRAINT mistake CHECK (key < '{keys[5]}')")
+        self.append(orders, keys)
+        versions = eventually(lambda: self.rows("xmin::text"), "the accepted rows")
+        bridge.stop(signal.SIGKILL)
+        self.sql(f"ALTER TABLE {self.table} DROP CONSTRAINT mistake")
+        bridge.start()
+        self.assert_delivered(bridge, keys)
+        self.assertEqual(self.rows("xmin::text")[: len(versions)], versions)
+
     def test_missed_erasure_spares_a_later_entry_of_the_key(self):
         orders = self.namespace(self.name, "log")
         self.put(orders, "order", "personal")
@@ -126,7 +138,8 @@ class PostgresTests(PostgresFixture, faults.SinkFaults, suite.ExactlyOnceSuite, 
         orders = self.namespace(self.name, "log")
         bridge = self.start_sinks(out=self.sink(orders))
         self.sql(f"""
-            ALTER TABLE {self.table} ADD attempt serial;
+            CREATE SEQUENCE {self.name}.attempts;
+            ALTER TABLE {self.table} ADD attempt int, ALTER attempt SET DEFAULT nextval('{self.name}.attempts');
             UPDATE {self.name}.meshbridge_sinks SET epoch = epoch + 1""")
         self.put(orders, "order", 1)
         self.assert_becomes(lambda: self.rows("key, attempt"), [("order", 2)])

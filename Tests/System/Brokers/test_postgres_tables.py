@@ -132,6 +132,17 @@ class TableTests(PostgresFixture, unittest.TestCase):
         self.sql(f"DROP TABLE {self.table}; CREATE TABLE {self.table} (LIKE {self.name}.earlier)")
         self.assertIn("needs the primary key", bridge.check().stdout)
 
+    def test_truncation_is_a_gap_but_a_rewrite_is_not(self):
+        orders = self.namespace(self.name, "log")
+        bridge = self.start_sinks(out=self.sink(orders))
+        for key, command, expected in [("a", "VACUUM FULL", "a"), ("b", "VACUUM FULL", "ab"), ("c", "TRUNCATE", "c")]:
+            self.assertNotIn("was emptied", bridge.logs[-1].read_text())
+            self.sql(f"{command} {self.table}")
+            self.put(orders, key, 1)
+            self.assert_becomes(lambda: self.rows("key"), list(zip(expected)))
+        self.assertIn("was emptied", bridge.logs[-1].read_text())
+        self.assertIn("was emptied", str(eventually(lambda: self.status("out").get("gap"), "the gap")))
+
     def test_restored_dump_repeats_nothing(self):
         orders = self.namespace(self.name, "log")
         self.put(orders, "first", 1)

@@ -27,7 +27,7 @@ struct PostgresProgress {
 
     func requireSameTables() throws {
         guard try connection.query(identity.sql, identity.parameters) == [[expectedIdentity]] else {
-            throw BridgeError("PostgreSQL: a table, a column or the session was replaced")
+            throw BridgeError("PostgreSQL: a table or the session has changed")
         }
     }
 
@@ -54,6 +54,38 @@ struct PostgresProgress {
             }
             try setNote(own, to: current)
         }
+    }
+
+    /// Notes the file of each table, and returns a gap if a new file has no rows of a namespace.
+    ///
+    /// TRUNCATE and VACUUM FULL both replace the file. A refill would repeat events for an
+    /// application that truncates what it has processed.
+    func noteFiles() throws -> DataGap? {
+        var emptied: Set<String> = []
+        for namespace in schema.namespaces {
+            let (table, key) = (schema.table(for: namespace), [noteOwner, namespace, "file"])
+            let prefix = try objectID(of: table) + "/"
+            let file = try connection.query("SELECT pg_relation_filenode($1::text)", text: table)
+            let (known, current) = (try note(key), prefix + file.joined().joined())
+            if known == current { continue }
+            if known?.hasPrefix(prefix) == true, try hasProgressWithoutRows(in: namespace) {
+                emptied.insert(table)
+            }
+            try setNote(key, to: current)
+        }
+        if emptied.isEmpty { return nil }
+        let names = emptied.sorted().joined(separator: " and ")
+        return DataGap("the table \(names) was emptied; change 'snapshot' to fill it again")
+    }
+
+    private func hasProgressWithoutRows(in namespace: String) throws -> Bool {
+        try !connection.query(
+            """
+            SELECT 1 FROM \(schema.progressTable)
+            WHERE sink = $1::text AND split_part(scope, '@', 1) = $2::text AND NOT EXISTS (
+                SELECT FROM \(schema.table(for: namespace)) WHERE namespace = $2::text) LIMIT 1
+            """, text: owner, namespace
+        ).isEmpty
     }
 
     /// Identifies the typed columns that all rows of a namespace have.

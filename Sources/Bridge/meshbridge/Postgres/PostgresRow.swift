@@ -60,16 +60,27 @@ final class PostgresRow {
                 $0.cells[index]
             }
         }
-        let updates = names.map { "\($0) = excluded.\($0)" }.joined(separator: ", ")
+        let conflict = replaces ? replacement(of: names) : ""
         add("scope") { $0.event.scope }
         add("key") { $0.event.key }
         add("entry") { $0.entry }
-        let conflict = replaces ? "ON CONFLICT (scope, key, entry) DO UPDATE SET \(updates)" : ""
         return PostgresStatement(
             sql: """
-                INSERT INTO \(table) (\(names.joined(separator: ", ")))
+                INSERT INTO \(table) AS t (\(names.joined(separator: ", ")))
                 SELECT \(values.joined(separator: ", ")) \(conflict)
                 """, parameters: arrays, isPrepared: true)
+    }
+
+    /// An equal row is left alone, because a paused sink commits rows ahead of its progress.
+    /// Rows are compared as text, in which 4.5 and 4.50 differ.
+    private static func replacement(of columns: [String]) -> String {
+        func list(_ prefix: String) -> String {
+            columns.map { prefix + $0 }.joined(separator: ", ")
+        }
+        return """
+            ON CONFLICT (scope, key, entry) DO UPDATE SET (\(list(""))) = (\(list("excluded.")))
+            WHERE t.id <> excluded.id OR (\(list("t.")))::text <> (\(list("excluded.")))::text
+            """
     }
 
     /// Encodes scope, key and entry, with which each of the rows begins.

@@ -41,11 +41,12 @@ struct PostgresSchema {
             }
     }
 
-    /// A query whose result changes when a table, a typed column or the session is replaced.
+    /// A query whose result changes when a table, its file, a column or the session is replaced.
     var identity: PostgresStatement {
         PostgresStatement(
             sql: """
-                SELECT concat(pg_backend_pid(), array_agg((to_regclass(name)::oid, ARRAY(
+                SELECT concat(pg_backend_pid(), array_agg((to_regclass(name)::oid,
+                    pg_relation_filenode(to_regclass(name)), ARRAY(
                     SELECT (attnum, atttypid, atttypmod)::text FROM pg_attribute
                     WHERE attrelid = to_regclass(name) AND attname = ANY ($2::text[])
                     ORDER BY attnum))::text ORDER BY name))

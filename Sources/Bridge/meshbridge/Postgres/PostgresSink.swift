@@ -23,6 +23,7 @@ actor PostgresSink: CheckpointingSink {
     private let owner: String
     private var current: Session?
     private var namespacesWithReportedMisfits: Set<String> = []
+    private var isTruncationReported = false
 
     init(_ settings: PostgresSettings, namespaces: [String], owner: String) {
         self.settings = settings
@@ -72,7 +73,12 @@ actor PostgresSink: CheckpointingSink {
         let created = try schema.create()
         let progress = try PostgresProgress(schema: schema, owner: owner)
         try progress.reconcile(createdTables: created)
+        // The notes are committed only after the report, so that no crash can hide the gap.
+        if let gap = try progress.noteFiles(), !exchange(&isTruncationReported, with: true) {
+            throw gap
+        }
         try connection.run("COMMIT")
+        isTruncationReported = false
         let pipeline = PostgresPipeline(connection)
         let backfill = PostgresBackfill(schema: schema, progress: progress, pipeline: pipeline)
         var session = Session(pipeline: pipeline, progress: progress)
