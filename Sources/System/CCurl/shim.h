@@ -15,6 +15,10 @@ static inline CURLcode curl_set_writer(CURL *easy, curl_write_callback writer) {
     return curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, writer);
 }
 
+static inline CURLMcode curl_keep_connections(CURLM *multi, long count) {
+    return curl_multi_setopt(multi, CURLMOPT_MAXCONNECTS, count);
+}
+
 // The result is 0 until a status line has arrived.
 static inline long curl_response_status(CURL *easy) {
     long status = 0;

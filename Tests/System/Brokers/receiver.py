@@ -69,7 +69,7 @@ class Receiver:
         self.listener = ThreadingHTTPServer(("127.0.0.1", self.port), Handler)
         self.listener.receiver = self
         self.listener.socket = self.context.wrap_socket(self.listener.socket, server_side=True)
-        threading.Thread(target=self.listener.serve_forever, daemon=True).start()
+        threading.Thread(target=self.listener.serve_forever, args=[0.02], daemon=True).start()
 
     def stop(self):
         listener, self.listener = self.listener, None

@@ -78,6 +78,21 @@ class WebhookTests(WebhookFixture, faults.SinkFaults, suite.SinkSuite, unittest.
         self.assert_delivered(self.start_sink(["one"]), ["one"])
         self.assertGreaterEqual(min(times[1] - times[0], times[2] - times[1]), 2)
 
+    def test_connections_outlast_the_wait_for_a_slow_scope(self):
+        logs, clients = [self.namespace(f"{self.name}-{number}", "log") for number in range(5)], set()
+
+        def respond(request):
+            clients.add(request.client_address)
+            time.sleep(0.1 if logs[0].encode() in request.body else 0)
+            request.accept()
+
+        self.server.respond = respond
+        for log in logs:
+            self.append(log, faults.numbered(4))
+        self.bridge(sinks={"out": self.sink(*logs)}).start()
+        self.assert_becomes(lambda: len(self.events()), 20)
+        self.assertLessEqual(len(clients), len(logs))
+
     def test_gone_stops_the_sink_until_it_is_resumed(self):
         times = self.respond_first(lambda request: request.reply(410))
         bridge = self.start_sink(["one", "two"])

@@ -44,7 +44,8 @@ package struct WebhookHeader: Sendable {
 
     /// Refuses a value that could end its line, or that libcurl would omit.
     package static func validated(_ value: String) throws(BridgeError) -> String {
-        guard value.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7f }), value.contains(where: { $0 != " " })
+        guard value.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7f }),
+            value.contains(where: { $0 != " " })
         else { throw BridgeError("a header must be one line of text without control characters") }
         return value
     }

@@ -12,10 +12,12 @@ final class CurlPool {
     private let handle: UnsafeMutableRawPointer
     private var transfers: [Int: CurlTransfer] = [:]
 
-    init() throws(BridgeError) {
+    init(connections: Int) throws(BridgeError) {
         guard curl_global_init(Int(CURL_GLOBAL_SSL)) == CURLE_OK, let handle = curl_multi_init()
         else { throw BridgeError("libcurl cannot start") }
         self.handle = handle
+        // By default, libcurl closes idle connections as the number of transfers falls.
+        try check(curl_keep_connections(handle, connections))
     }
 
     deinit {

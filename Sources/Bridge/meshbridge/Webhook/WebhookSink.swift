@@ -24,7 +24,12 @@ actor WebhookSink: Sink {
 
     /// A request would be an event, so this only connects.
     func check() throws { try WebhookRequests(settings).probe() }
-    func open() throws { (pool, requests) = (try CurlPool(), try WebhookRequests(settings)) }
+
+    func open() throws {
+        pool = try CurlPool(connections: Self.inFlightMax)
+        requests = try WebhookRequests(settings)
+    }
+
     func keepAlive() {}
     func close() { (pool, requests) = (nil, nil) }
 
