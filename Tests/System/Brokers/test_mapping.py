@@ -131,6 +131,14 @@ class MappingTests(suite.Fixture, unittest.TestCase):
     def test_binary_cloud_events_of_kafka(self):
         self.assert_events_count_once(*self.kafka(), ["ce_", "ce_"])
 
+    def test_empty_event_id_does_not_merge_messages(self):
+        (broker, publish), stock = self.kafka(), self.namespace(self.name, "counter")
+        self.start(broker | {"namespace": stock, "key": "{key}", "operation": "increment", "amount": "-1"})
+        for key in ["soup", "soup", "last"]:
+            publish("{}", {"ce_specversion": "1.0", "ce_type": "sale", "ce_id": "", "ce_source": "/till"}, key)
+        eventually(lambda: self.first.http("GET", f"/v1/records/{stock}/last").status == 200, "the last event")
+        self.assertEqual(self.first.http("GET", f"/v1/records/{stock}/soup").json()["value"], -2)
+
     def test_binary_cloud_events_of_nats(self):
         server = NatsServer(self.sandbox)
         server.start()

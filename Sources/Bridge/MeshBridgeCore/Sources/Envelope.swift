@@ -34,7 +34,9 @@ struct Envelope {
     }
 
     init?(headers: [String: String]) {
-        guard let prefix = Self.prefixes.first(where: { headers[$0 + "specversion"] != nil })
+        // An empty id would make all events of a source repetitions of the first.
+        guard let prefix = Self.prefixes.first(where: { headers[$0 + "specversion"] != nil }),
+            headers[prefix + "id"] != ""
         else { return nil }
         var attributes: [String: String] = [:]
         for (name, value) in headers where name.hasPrefix(prefix) {
