@@ -43,7 +43,7 @@ struct NATSJournal {
         return NATSStream(connection: events.connection, name: name)
     }
 
-    static func subject(of stream: NATSStream) -> String { "_meshbridge." + stream.name }
+    static func subject(of stream: NATSStream) -> String { "_meshbridge.\(stream.name)" }
 
     static func blueprint(of stream: NATSStream, replicas: Int64) -> NATSStream.Blueprint {
         .init(subject: subject(of: stream), replicas: replicas, fallbackBytesMax: 32 << 20)
