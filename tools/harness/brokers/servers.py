@@ -5,6 +5,7 @@ import os
 import signal
 import socket
 import subprocess
+from collections.abc import Mapping
 from pathlib import Path
 
 from harness import Sandbox, eventually, free_port
@@ -104,7 +105,9 @@ class Mosquitto(Daemon):
 
 
 class Postgres(Daemon):
-    """Connections through the socket in `folder` need no password."""
+    """Connections through the socket in `folder` need no password. `settings` apply from the next start."""
+
+    settings: Mapping[str, str] = {}
 
     def _program(self, name: str) -> list[str | Path]:
         program = max(Path("/usr/lib/postgresql").glob(f"*/bin/{name}"), key=lambda path: float(path.parts[4]))
@@ -122,7 +125,7 @@ class Postgres(Daemon):
         command = [*self._program("postgres"), "-D", data, "-k", self.folder, "-h", "127.0.0.1", "-p", str(self.port)]
         if self.tls:
             command += ["--ssl=on", f"--ssl_cert_file={self.tls.cert}", f"--ssl_key_file={self.tls.key}"]
-        return command
+        return [*command, *(f"--{name}={value}" for name, value in self.settings.items())]
 
     def is_ready(self) -> bool:
         return "ready to accept connections" in self.log.read_text()

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package struct PostgresSourceSettings: Sendable {
+    /// A libpq connection URI.
+    package let url: String
+    package let credentials: Credentials
+    package let schema: String
+    package let table: String
+    /// Empty for all columns.
+    let columns: [String]
+    /// A publication that the operator maintains.
+    let publication: String?
+    let walWarningBytes: UInt64
+    /// Changes with every setting that affects the records.
+    let version: String
+
+    init(_ section: inout Section) throws {
+        url = try section.required("url", parse: PostgresSettings.url)
+        credentials = try Credentials(&section)
+        schema = try section.required("schema", default: "public", parse: Self.name)
+        table = try section.required("table", parse: Self.name)
+        columns = try section.list("columns")
+        publication = try section.optional("publication", parse: Self.name)
+        walWarningBytes =
+            UInt64(try section.integer("wal_warning_mib", in: 1...1 << 24, default: 1024)) << 20
+        _ = try section.text("snapshot")
+        version = section.fingerprint(ignoring: [
+            "url", "username", "password_file", "ca_file", "cert_file", "key_file", "ack",
+            "concurrency", "wal_warning_mib",
+        ])
+    }
+
+    private static func name(_ text: String) throws -> String {
+        guard text.utf8.count <= 63 else { throw BridgeError("is longer than 63 bytes") }
+        return text
+    }
+
+    /// The topic of the source's messages.
+    package var topic: String { "\(schema).\(table)" }
+
+    func selection(from table: SourceTable) -> [SourceTable.Column] {
+        table.columns.filter { columns.isEmpty || columns.contains($0.name) }
+    }
+
+    /// Refuses a mapping that does not make each row a record of its own.
+    func validate(_ mapping: Mapping, in section: Section) throws {
+        guard mapping.operation == .put else {
+            throw section.failure("operation", "must be put, because the records mirror a table")
+        }
+        guard !section.names.contains("id") else {
+            throw section.failure("id", "does not apply to rows")
+        }
+        for variable in mapping.addressVariables {
+            switch variable {
+            case .json, .valueField, .topic, .level: continue
+            default: throw section.failure(nil, "a row has no {\(variable)}; use {json.COLUMN}")
+            }
+        }
+        guard !mapping.addressFields.isEmpty else {
+            throw section.failure("key", "must contain a column, as {json.COLUMN}")
+        }
+        if !columns.isEmpty, let missing = mapping.identityFields.subtracting(columns).min() {
+            throw section.failure("columns", "must include '\(missing)', which the mapping uses")
+        }
+    }
+}
+
+/// The names of a source's objects in PostgreSQL.
+package struct ReplicationNames: Sendable {
+    package let slot: String
+    package let publication: String
+
+    package init(_ settings: PostgresSourceSettings, identity: BridgeIdentity, source: String) {
+        let words = "meshbridge_\(identity.bridge)_\(source)".lowercased()
+        let name = String(words.map { $0 == "-" ? "_" : $0 })
+        slot = "\(name.prefix(50))_\(identity.clientName(of: source).suffix(12))"
+        publication = settings.publication ?? String(name.prefix(63))
+    }
+}
+
+extension Mapping {
+    /// The columns that decide whether a row has a record, and which.
+    var identityFields: Set<String> { addressFields.union(conditionFields) }
+}

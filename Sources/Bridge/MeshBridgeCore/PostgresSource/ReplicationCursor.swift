@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Decides which changes of the stream are new, where a batch may end, and what may be confirmed.
+///
+/// The stream starts at the slot, which a crash of PostgreSQL moves back. The cursor must then meet
+/// the changes that the checkpoint names, which proves that the database has the same history.
+///
+/// The end of a batch is stored before the batch is written. After a crash the first batch reaches
+/// at least as far, and has only each record's latest value, so no record returns to an older one.
+package struct ReplicationCursor: Sendable {
+    private typealias Change = ReplicationCheckpoint.Change
+
+    package private(set) var position: ReplicationCheckpoint.Position
+    /// All transactions before this have been read.
+    package private(set) var read: LSN
+    private var expected: [Change]
+    /// Nil between transactions.
+    private var current: Change?
+    private var latest: Change?
+
+    package init(
+        _ position: ReplicationCheckpoint.Position?, slot: ReplicationSlot?, server: String,
+        version: String
+    ) throws(SnapshotNeeded) {
+        guard let position else { throw .noPosition }
+        guard position.server == server else { throw .otherHistory }
+        guard position.version == version else { throw .definitionChanged }
+        guard let slot, let start = slot.confirmed else { throw .slotLost }
+        guard start <= position.confirmed else { throw .slotAhead }
+        let known = [position.applied, position.attempted].compactMap(\.self)
+        guard start >= position.snapshot, position.confirmed <= slot.end,
+            known.allSatisfy({ $0.commit < slot.end })
+        else { throw .otherHistory }
+        (self.position, read, latest) = (position, start, position.applied)
+        expected = known.filter { $0.commit >= start }
+    }
+
+    package var mayEndBatch: Bool { expected.isEmpty }
+    package var isInTransaction: Bool { current != nil }
+
+    /// The columns of which some record may have a later value than the current transaction. They
+    /// must be read from the table, because the stream's value would be a step back.
+    package var columnsReadAhead: Set<String> {
+        Set(position.readAhead.filter { $0.value > current?.commit ?? read }.keys)
+    }
+
+    package mutating func markReadAhead(_ columns: [String], until end: LSN) {
+        for column in columns { position.readAhead[column] = end }
+    }
+
+    package mutating func begin(commit: LSN, time: UInt64) throws(SnapshotNeeded) {
+        if let next = expected.first, next.commit < commit { throw .otherHistory }
+        current = Change(commit: commit, time: time, ordinal: 0)
+    }
+
+    /// Counts a change of the table, and returns whether the mesh still needs it.
+    package mutating func admitChange() throws -> Bool {
+        current?.ordinal += 1
+        guard let current else {
+            throw BridgeError("PostgreSQL sent a change outside a transaction")
+        }
+        if let next = expected.first, next.commit == current.commit, next.time != current.time {
+            throw SnapshotNeeded.otherHistory
+        }
+        expected.removeAll { $0 == current }
+        if let latest, (current.commit, current.ordinal) <= (latest.commit, latest.ordinal) {
+            return false
+        }
+        guard current.commit >= position.confirmed else { throw SnapshotNeeded.otherHistory }
+        latest = current
+        return true
+    }
+
+    package mutating func commit(end: LSN) throws(SnapshotNeeded) {
+        current = nil
+        try reach(end)
+    }
+
+    /// Notes that the server has sent every transaction before `end`.
+    package mutating func reach(_ end: LSN) throws(SnapshotNeeded) {
+        guard current == nil else { return }
+        if let next = expected.first, next.commit < end { throw .otherHistory }
+        read = max(read, end)
+    }
+
+    /// Notes that the admitted changes are about to be written. It requires `mayEndBatch`.
+    package mutating func markAttempted() { position.attempted = latest }
+
+    /// Notes that the admitted changes are durable. It requires `mayEndBatch`.
+    package mutating func markApplied() {
+        (position.applied, position.attempted) = (latest, nil)
+        position.confirmed = max(position.confirmed, read)
+    }
+}

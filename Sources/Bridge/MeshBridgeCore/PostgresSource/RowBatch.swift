@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Collects the messages of a table, and keeps only the latest of each record.
+package struct RowBatch: Sendable {
+    package static let countMax = 2000
+    private static let bytesMax = 2 << 20
+
+    private var entries: [Message?] = []
+    private var indexes: [RecordAddress: Int] = [:]
+    private var byteCount = 0
+
+    package init() {}
+
+    package var messages: [Message] { entries.compactMap(\.self) }
+    package var isEmpty: Bool { entries.isEmpty }
+    package var isFull: Bool { entries.count >= Self.countMax || byteCount >= Self.bytesMax }
+
+    package mutating func add(_ message: Message) {
+        byteCount += message.byteCount
+        let record = message.record
+        if let record, let index = indexes[record] {
+            entries[index] = message
+        } else {
+            if let record { indexes[record] = entries.count }
+            entries.append(message)
+        }
+    }
+
+    mutating func withdraw(_ record: RecordAddress) {
+        if let index = indexes[record] { entries[index] = nil }
+    }
+}
+
+extension Message {
+    /// A row as JSON, or the removal of a record if `row` is nil.
+    package init(topic: String, row: [UInt8]?, record: RecordAddress?) {
+        self.init(topic: topic, body: row)
+        key = record.map { Array($0.key.utf8) }
+        headers["namespace"] = record?.namespace
+        headers["site"] = record?.site
+    }
+
+    /// The record that a table's message concerns.
+    package var record: RecordAddress? {
+        guard let key, let namespace = headers["namespace"] else { return nil }
+        return RecordAddress(
+            namespace: namespace, site: headers["site"], key: String(decoding: key, as: UTF8.self))
+    }
+}
+
+extension Mapping {
+    /// The write for a table's message.
+    package func write(forRow message: Message) throws(BridgeError) -> MappedWrite? {
+        guard let row = message.body else {
+            return message.record.map {
+                MappedWrite(namespace: $0.namespace, site: $0.site, key: $0.key, effect: .delete)
+            }
+        }
+        guard row.count == message.byteCount else {
+            throw BridgeError("the row has \(message.byteCount) bytes; select fewer columns")
+        }
+        return try write(row: row, topic: message.topic)
+    }
+}

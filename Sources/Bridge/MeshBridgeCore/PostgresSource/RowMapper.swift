@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Turns a table's rows and their changes into messages.
+package struct RowMapper: Sendable {
+    package let table: SourceTable
+    /// The selected columns, in the order in which this type expects a row's values.
+    package let columns: [SourceTable.Column]
+    /// Changes whenever records may differ from rows for a reason that the stream does not carry.
+    package let version: String
+    private let mapping: Mapping
+    private let topic: String
+    private let isFiltered: Bool
+    private let rowEncoder: RowEncoder
+    private let identityEncoder: RowEncoder
+
+    package init(_ table: SourceTable, settings: PostgresSourceSettings, mapping: Mapping) {
+        (self.table, self.mapping, topic) = (table, mapping, settings.topic)
+        columns = settings.selection(from: table)
+        version = Fingerprint.of(
+            [settings.version, table.version] + columns.flatMap { [$0.name, $0.version] }
+                + table.partitions.map(\.version))
+        isFiltered = !mapping.conditionFields.isEmpty
+        rowEncoder = RowEncoder(columns)
+        identityEncoder = RowEncoder(columns, only: mapping.identityFields)
+    }
+
+    /// Nil if the row is filtered out. A row without a valid address has a message as well, which
+    /// becomes a dead letter.
+    package func message(for row: [ColumnValue]) -> Message? {
+        var record: RecordAddress?
+        if case .success(let address) = Result(catching: { try address(of: row) }) {
+            guard let address else { return nil }
+            record = address
+        }
+        return Message(topic: topic, row: rowEncoder.json(row), record: record)
+    }
+
+    /// - Parameters:
+    ///   - readAhead: `ReplicationCursor.columnsReadAhead`.
+    ///   - readCurrent: reads columns from the table, or returns nil if the row is gone.
+    package func add(
+        _ change: RowChange, layout: RowLayout, to batch: inout RowBatch, readAhead: Set<String>,
+        readCurrent: (RowLookup) throws -> [ColumnValue]?
+    ) throws {
+        let relation = layout.relation
+        guard
+            [change.old, change.new].allSatisfy({ $0 == nil || $0?.count == relation.columns.count }
+            )
+        else { throw BridgeError("PostgreSQL sent a row that does not match its table") }
+        let old = change.old.map(layout.select)
+        // A row without a valid address had no record.
+        let vacated = old.flatMap { try? address(of: $0) }
+        var new = change.new ?? []
+        for (index, value) in zip(new.indices, change.old ?? [])
+        where new[index] == .unchanged && relation.identity.contains(index) { new[index] = value }
+        let selected = change.new == nil ? nil : layout.select(new)
+        if layout.hasOldValues, selected == old { return }
+        if let vacated { batch.add(Message(topic: topic, row: nil, record: vacated)) }
+        guard let partial = selected.flatMap(message) else { return }
+        let omitted = layout.indexes.filter {
+            new[$0] == .unchanged
+                || readAhead.contains(relation.columns[$0]) && !relation.identity.contains($0)
+        }
+        if omitted.isEmpty { return batch.add(partial) }
+        let lookup = RowLookup(
+            relation: relation.id, columns: omitted.map { relation.columns[$0] },
+            identity: relation.identity.map { (relation.columns[$0], new[$0]) })
+        guard let values = try readCurrent(lookup) else {
+            // The change that removed the row is still to come, and decides about its record.
+            if let record = partial.record { batch.withdraw(record) }
+            return
+        }
+        for (index, value) in zip(omitted, values) { new[index] = value }
+        batch.add(
+            Message(topic: topic, row: rowEncoder.json(layout.select(new)), record: partial.record))
+    }
+
+    package func layout(of relation: Relation) throws(SnapshotNeeded) -> RowLayout {
+        let indexes = columns.compactMap { relation.columns.firstIndex(of: $0.name) }
+        guard indexes.count == columns.count,
+            mapping.identityFields.isSubset(of: relation.identity.map { relation.columns[$0] })
+        else { throw .definitionChanged }
+        return RowLayout(
+            relation: relation, indexes: indexes,
+            hasOldValues: Set(indexes).isSubset(of: relation.identity))
+    }
+
+    private func address(of row: [ColumnValue]) throws -> RecordAddress? {
+        let json = identityEncoder.json(row)
+        if isFiltered, try !mapping.admits(row: json) { return nil }
+        return RecordAddress(try mapping.deletion(row: json, topic: topic))
+    }
+}
+
+/// Asks for the current values of some columns of one row.
+package struct RowLookup: Sendable {
+    package let relation: UInt32
+    package let columns: [String]
+    package let identity: [(column: String, value: ColumnValue)]
+}
+
+/// Where the selected columns are in the rows of a relation. Partitions can differ in their order.
+package struct RowLayout: Sendable {
+    let relation: Relation
+    let indexes: [Int]
+    /// Whether the replica identity has all selected columns.
+    let hasOldValues: Bool
+
+    func select(_ row: [ColumnValue]) -> [ColumnValue] { indexes.map { row[$0] } }
+}

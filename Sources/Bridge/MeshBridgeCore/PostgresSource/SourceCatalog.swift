@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// What PostgreSQL's catalog says about a source's server, user and table.
+package struct SourceCatalog: Decodable, Sendable {
+    let quotedUser: String
+    let quotedDatabase: String
+    let quotedSchema: String
+    let quotedPublication: String
+    let walLevel: String
+    let isReplica: Bool
+    let slotsMax: Int
+    let otherSlots: Int
+    let mayReplicate: Bool
+    let mayCreate: Bool
+    let mayUseTemporaryTables: Bool
+    /// Nil if the publication does not exist.
+    let ownsPublication: Bool?
+    let table: SourceTable?
+}

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Decides whether a source can follow its table without losing a change.
+package struct SourceRequirements {
+    private let catalog: SourceCatalog
+    private let settings: PostgresSourceSettings
+    private var problems: [UnmetRequirements.Problem] = []
+
+    package let table: SourceTable
+    /// The statement with which the bridge is to publish the table, if that is still to do.
+    package private(set) var setup: String?
+
+    /// - Throws: `UnmetRequirements`, unless the table or a column does not even exist.
+    package init(_ catalog: SourceCatalog, settings: PostgresSourceSettings, mapping: Mapping)
+        throws
+    {
+        guard let table = catalog.table else {
+            throw BridgeError(
+                "the database \(catalog.quotedDatabase) has no table \(settings.topic)")
+        }
+        (self.catalog, self.settings, self.table) = (catalog, settings, table)
+        let named = mapping.identityFields.union(settings.columns)
+        if let unknown = named.subtracting(table.columns.map(\.name)).min() {
+            throw BridgeError("\(table.quotedName) has no column '\(unknown)', or it is generated")
+        }
+        checkServer()
+        checkPrivileges()
+        checkKeys(mapping)
+        // This comes last, because publishing a table without a replica identity fails its updates.
+        checkPublication()
+        guard problems.isEmpty else { throw UnmetRequirements(problems: problems) }
+    }
+
+    private mutating func require(_ isMet: Bool, _ problem: String, fix: String? = nil) {
+        if !isMet { problems.append((problem, fix)) }
+    }
+
+    private func list(_ names: Set<String>) -> String {
+        table.columns.filter { names.contains($0.name) }.map(\.quotedName).joined(separator: ", ")
+    }
+
+    private mutating func checkServer() {
+        require(!catalog.isReplica, "The server is a replica; connect to the primary")
+        require(
+            catalog.walLevel == "logical", "Enable logical decoding, and restart PostgreSQL",
+            fix: "ALTER SYSTEM SET wal_level = logical")
+        require(
+            catalog.otherSlots < catalog.slotsMax, "Allow another slot, and restart PostgreSQL",
+            fix: "ALTER SYSTEM SET max_replication_slots = \(catalog.slotsMax + 10)")
+    }
+
+    private mutating func checkPrivileges() {
+        let user = catalog.quotedUser
+        require(catalog.mayReplicate, "Allow replication", fix: "ALTER ROLE \(user) REPLICATION")
+        require(
+            catalog.mayUseTemporaryTables, "Allow temporary tables",
+            fix: "GRANT TEMPORARY ON DATABASE \(catalog.quotedDatabase) TO \(user)")
+        require(
+            table.isSchemaUsable, "Allow the schema",
+            fix: "GRANT USAGE ON SCHEMA \(catalog.quotedSchema) TO \(user)")
+        require(
+            table.isReadable, "Allow reading",
+            fix: "GRANT SELECT ON \(table.quotedName) TO \(user)")
+        require(!table.hidesRows, "Row security hides rows", fix: "ALTER ROLE \(user) BYPASSRLS")
+    }
+
+    private mutating func checkKeys(_ mapping: Mapping) {
+        let isUnique = table.uniqueIndexes.contains {
+            $0.columns.isSubset(of: mapping.addressFields)
+                && (!$0.isPartial || !mapping.conditionFields.isEmpty)
+        }
+        require(
+            isUnique, "Two rows could share a record; change the key or add an index",
+            fix: "CREATE UNIQUE INDEX ON \(table.quotedName) (\(list(mapping.addressFields)))")
+        for partition in table.partitions {
+            let name = partition.quotedName
+            require(
+                partition.isLogged, "The WAL omits \(name)", fix: "ALTER TABLE \(name) SET LOGGED")
+            let missing = mapping.identityFields.subtracting(partition.identity)
+            require(
+                missing.isEmpty, "The replica identity lacks \(list(missing))",
+                fix: "ALTER TABLE \(name) REPLICA IDENTITY FULL")
+        }
+    }
+
+    private mutating func checkPublication() {
+        let name = catalog.quotedPublication
+        guard !table.isInPublication else {
+            let columns = settings.selection(from: table).map(\.name)
+            return require(
+                table.partitions.allSatisfy { $0.published.isSuperset(of: columns) },
+                "The publication \(name) omits rows, columns or operations, "
+                    + "or sets publish_via_partition_root; use another")
+        }
+        setup =
+            catalog.ownsPublication == nil
+            ? "CREATE PUBLICATION \(name) FOR TABLE \(table.reference)"
+            : "ALTER PUBLICATION \(name) ADD TABLE \(table.reference)"
+        if table.isPartitioned, !table.uniqueIndexes.contains(where: \.isPrimary) {
+            return require(
+                false, "Add a primary key, or give every future partition a replica identity",
+                fix: setup)
+        }
+        let isAllowed = table.isOwned && (catalog.ownsPublication ?? catalog.mayCreate)
+        require(settings.publication == nil && isAllowed, "Publish the table", fix: setup)
+    }
+}
+
+/// What a database administrator has to change, in order.
+package struct UnmetRequirements: Error, CustomStringConvertible {
+    typealias Problem = (text: String, fix: String?)
+
+    let problems: [Problem]
+
+    package var description: String {
+        let more = problems.count > 1 ? " (meshbridge check lists \(problems.count - 1) more)" : ""
+        return problems.prefix(1).flatMap { [$0.text, $0.fix] }.compactMap(\.self).joined(
+            separator: ": ") + more
+    }
+
+    /// Lines of SQL, with each problem as a comment.
+    package var script: [String] {
+        problems.flatMap { ["-- \($0.text).", $0.fix.map { "\($0);" }] }.compactMap(\.self)
+    }
+}

@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import MeshClient
+
+/// Mirrors a table into records, by a snapshot and then by logical replication.
+///
+/// Whatever the stream cannot express is repaired by another snapshot, which writes only the
+/// differences. An advisory lock elects one bridge.
+actor PostgresSource: RowSource {
+    private enum Phase {
+        case disconnected
+        case snapshot(TableSnapshot)
+        case stream(ChangeStream)
+    }
+
+    private static let inspectionInterval = Duration.seconds(2)
+    /// While only other tables change, the checkpoint is stored after this time or this much WAL.
+    private static let idleLimit = (time: Duration.seconds(15), bytes: LSN(1) << 20)
+    /// An unread stream is closed after this time, because it would delay a shutdown of PostgreSQL.
+    private static let unreadTimeMax = Duration.seconds(20)
+
+    private let executor = BlockingExecutor("postgres-source")
+    nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
+
+    private let settings: PostgresSourceSettings
+    private let source: SourceSettings
+    private let identity: BridgeIdentity
+    private let names: ReplicationNames
+    private let mesh: MeshSession?
+    private let monitor: Monitor?
+    private var current: SourceDatabase?
+    private var phase = Phase.disconnected
+    private var checkpoint = ReplicationCheckpoint()
+    /// The position after the batch that the runner holds.
+    private var unacknowledged: ReplicationCheckpoint.Position?
+    /// Whether the runner may have written since the checkpoint was last compared with the mesh.
+    private var hasUnsettledBatch = false
+    private var lastStored = ContinuousClock.now
+    private var lastInspected = ContinuousClock.now
+    private var lastRead = ContinuousClock.now
+
+    /// Only `check` works without `mesh`.
+    init(
+        _ settings: PostgresSourceSettings, source: SourceSettings, identity: BridgeIdentity,
+        mesh: MeshSession?, monitor: Monitor?
+    ) {
+        (self.settings, self.source, self.identity) = (settings, source, identity)
+        (self.mesh, self.monitor) = (mesh, monitor)
+        names = ReplicationNames(settings, identity: identity, source: source.name)
+    }
+
+    private var database: SourceDatabase { get throws { try current.orClosed() } }
+
+    private var state: MirrorState {
+        get throws {
+            let keys = ConnectorKeys(bridge: identity.bridge, connector: source.name)
+            return MirrorState(
+                mesh: try mesh.orClosed(), key: keys.progress + "postgres",
+                origin: identity.origin(of: source.name), ack: source.ack)
+        }
+    }
+
+    nonisolated func write(for message: Message) throws(BridgeError) -> MappedWrite? {
+        try source.mapping.write(forRow: message)
+    }
+
+    nonisolated func address(of message: Message) -> RecordAddress? { message.record }
+
+    func check() async throws {
+        try await checkNamespace()
+        _ = try SourceDatabase(settings, names: names, mapping: source.mapping).requirements()
+        _ = try ReplicationConnection(settings)
+    }
+
+    func open() async throws {
+        try await settleBatch()
+        try await checkNamespace()
+        current = try SourceDatabase(settings, names: names, mapping: source.mapping)
+        try reportRetainedWAL()
+        try database.lock()
+        checkpoint = try await state.load().checkpoint
+    }
+
+    func close() { (phase, current, unacknowledged) = (.disconnected, nil, nil) }
+
+    func receive() async throws -> Received {
+        let received = try await nextBatch()
+        (lastRead, hasUnsettledBatch) = (.now, !received.messages.isEmpty)
+        return received
+    }
+
+    private func nextBatch() async throws -> Received {
+        do {
+            if .now - lastInspected > Self.inspectionInterval { try await inspect() }
+            switch phase {
+            case .disconnected:
+                phase = .stream(try ChangeStream(database, from: checkpoint.position))
+            case .stream(let stream): return try await receive(from: stream)
+            case .snapshot(let snapshot):
+                if let received = try snapshot.next() { return received }
+                try await store(snapshot.position)
+                Log.info(source.name, "the snapshot is complete")
+                phase = .disconnected
+            }
+            return Received()
+        } catch let reason as SnapshotNeeded {
+            Log.info(source.name, "taking a snapshot: \(reason)")
+            try await beginSnapshot()
+            var received = Received(waiting: 1)
+            received.supersededTopics = [settings.topic]
+            return received
+        }
+    }
+
+    func acknowledge() async throws {
+        try await settleBatch()
+        if let position = unacknowledged.take() { try await store(position) }
+        if case .stream(let stream) = phase { try stream.confirm(checkpoint.position) }
+    }
+
+    func keepAlive() async throws {
+        try reportRetainedWAL()
+        let isStalled = .now - lastRead > Self.unreadTimeMax
+        switch phase {
+        case .disconnected: break
+        case .snapshot(let snapshot): if try snapshot.blocksOthers() { phase = .disconnected }
+        case .stream where isStalled: phase = .disconnected
+        case .stream(let stream): try stream.confirm(checkpoint.position)
+        }
+    }
+
+    private func receive(from stream: ChangeStream) async throws -> Received {
+        let received = try stream.next()
+        if received?.messages.isEmpty == false {
+            stream.cursor.markAttempted()
+            try await store(stream.cursor.position)
+            stream.cursor.markApplied()
+            unacknowledged = stream.cursor.position
+        } else if received != nil {
+            stream.cursor.markApplied()
+            let position = stream.cursor.position
+            let bytes = position.confirmed - (checkpoint.position?.confirmed ?? 0)
+            let isDue = bytes > Self.idleLimit.bytes || .now - lastStored > Self.idleLimit.time
+            if bytes > 0, isDue || stream.isReplyWanted { try await store(position) }
+        }
+        try stream.confirm(checkpoint.position)
+        return received ?? Received(waiting: 1)
+    }
+
+    private func beginSnapshot() async throws {
+        phase = .disconnected
+        checkpoint = try await state.reset(
+            namespaces: checkpoint.namespaces.union([source.mapping.namespacePattern]))
+        let inventory = try RecordInventory(
+            database.connection, mapping: source.mapping, ownSite: identity.site)
+        try await state.readRecords(within: checkpoint) { try inventory.add($0) }
+        try inventory.analyze()
+        let snapshot = try TableSnapshot(database, inventory: inventory) {
+            monitor?.markWaiting("the snapshot waits for open transactions in PostgreSQL to end")
+        }
+        phase = .snapshot(snapshot)
+    }
+
+    private func store(_ position: ReplicationCheckpoint.Position) async throws {
+        let next = ReplicationCheckpoint(
+            namespaces: [source.mapping.namespacePattern], position: position)
+        try await state.replace(checkpoint, with: next)
+        (checkpoint, lastStored) = (next, .now)
+    }
+
+    /// Causes a snapshot if a standby took over before the last batch was written.
+    private func settleBatch() async throws {
+        guard hasUnsettledBatch else { return }
+        do { try await state.require(checkpoint) } catch let conflict as MirrorState.Conflict {
+            hasUnsettledBatch = false
+            throw conflict
+        }
+        hasUnsettledBatch = false
+    }
+
+    /// Looks for the changes that the stream does not announce.
+    private func inspect() async throws {
+        defer { lastInspected = .now }
+        try await keepAlive()
+        try await state.require(checkpoint)
+        if case .stream(let stream) = phase { try database.requireUnchanged(stream.mapper) }
+    }
+
+    private func reportRetainedWAL() throws {
+        let slot = try database.slot()
+        monitor?.setRetainedBytes(slot?.retainedBytes ?? 0)
+        monitor?.setWarning("wal", slot?.warning(name: names.slot, settings: settings))
+    }
+
+    private func checkNamespace() async throws {
+        guard let name = source.mapping.namespace.constant,
+            let policy = try await mesh?.policy(of: name)
+        else { return }
+        try source.mapping.check(policy)
+        guard policy.canMirrorTable else {
+            throw BridgeError("the \(policy.merge) '\(name)' cannot mirror a table; use a register")
+        }
+    }
+}

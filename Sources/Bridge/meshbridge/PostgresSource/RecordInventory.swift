@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import MeshBridgeCore
+import MeshClient
+
+/// The records that a source wrote before a snapshot, and that no row has matched yet.
+///
+/// They are kept in a temporary table, because the bridge has neither the memory nor a disk for them.
+final class RecordInventory {
+    private static let table = "pg_temp.meshbridge_records"
+
+    private let connection: PostgresConnection
+    private let mapping: Mapping
+    private let ownSite: String
+    /// For each namespace with records, whether it has a scope per site.
+    private var isPerSite: [String: Bool] = [:]
+    private var lastUnmatched = ""
+
+    init(_ connection: PostgresConnection, mapping: Mapping, ownSite: String) throws {
+        (self.connection, self.mapping, self.ownSite) = (connection, mapping, ownSite)
+        try drop()
+        try connection.run(
+            #"CREATE TABLE \#(Self.table) (record text COLLATE "C" PRIMARY KEY, digest text)"#)
+    }
+
+    func drop() throws { try connection.run("DROP TABLE IF EXISTS \(Self.table)") }
+    func analyze() throws { try connection.run("ANALYZE \(Self.table)") }
+
+    func add(_ events: [FeedEvent]) throws {
+        var digests: [String: String] = [:]
+        for event in events {
+            guard let key = event.key else { continue }
+            isPerSite[event.namespace] = event.site != nil
+            let record = RecordAddress(namespace: event.namespace, site: event.site, key: key)
+            digests[name(of: record)] = Fingerprint.of([event.contentType ?? ""], body: event.body)
+        }
+        guard !digests.isEmpty else { return }
+        try connection.query(
+            """
+            INSERT INTO \(Self.table) SELECT * FROM unnest($1::text[], $2::text[])
+            ON CONFLICT (record) DO UPDATE SET digest = excluded.digest
+            """, [PostgresArray.text(digests) { $0.key }, PostgresArray.text(digests) { $0.value }])
+    }
+
+    /// Removes the rows' records from the inventory, and returns the rows that differ from theirs.
+    func match(_ rows: [Message]) throws -> [Message] {
+        guard !isPerSite.isEmpty, !rows.isEmpty else { return rows }
+        let names = rows.map { $0.record.map(name) ?? "" }
+        let found = try connection.query(
+            "DELETE FROM \(Self.table) WHERE record = ANY ($1::text[]) RETURNING record, digest",
+            [PostgresArray.text(names) { $0 }])
+        let digests = Dictionary(found.map { ($0[0], $0[1]) }) { first, _ in first }
+        return zip(rows, names).filter { row, name in
+            // The runner reports a row that cannot be mapped.
+            guard let digest = digests[name],
+                case .put(let body, let type)? = try? mapping.write(forRow: row)?.effect
+            else { return true }
+            return digest != Fingerprint.of([type], body: body)
+        }.map(\.0)
+    }
+
+    /// Returns the next page of the remaining records.
+    func nextUnmatched() throws -> [RecordAddress] {
+        let names = try connection.query(
+            """
+            SELECT record FROM \(Self.table) WHERE record > $1::text
+            ORDER BY record LIMIT \(RowBatch.countMax)
+            """, text: lastUnmatched
+        ).map { $0[0] }
+        lastUnmatched = names.last ?? lastUnmatched
+        return try names.map(record)
+    }
+
+    /// The key is in base64, because the database's encoding may lack its characters.
+    private func name(of record: RecordAddress) -> String {
+        let site = isPerSite[record.namespace] == true ? record.site ?? ownSite : ""
+        return "\(record.namespace) \(site) \(Data(record.key.utf8).base64EncodedString())"
+    }
+
+    private func record(named name: String) throws -> RecordAddress {
+        let parts = name.split(separator: " ", omittingEmptySubsequences: false).map(String.init)
+        guard parts.count == 3, let key = Data(base64Encoded: parts[2]) else {
+            throw BridgeError("\(Self.table) has the invalid entry '\(name)'")
+        }
+        return RecordAddress(
+            namespace: parts[0], site: parts[1].isEmpty ? nil : parts[1],
+            key: String(decoding: key, as: UTF8.self))
+    }
+}

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CLibPQ
+import Glibc
+import MeshBridgeCore
+
+/// A connection to a WAL sender. It reads a snapshot or the stream, one row at a time.
+final class ReplicationConnection {
+    enum Item {
+        case data([UInt8])
+        case timeout
+        case end
+    }
+
+    private let connection: PostgresConnection
+    private var handle: OpaquePointer { connection.handle }
+    /// The system identifier and the timeline.
+    let server: String
+
+    init(_ settings: PostgresSourceSettings) throws {
+        connection = try PostgresConnection(source: settings, replication: "database")
+        server = try connection.rows(of: PQexec(connection.handle, "IDENTIFY_SYSTEM"))
+            .flatMap { $0.prefix(2) }.joined(separator: "/")
+    }
+
+    var processID: Int32 { PQbackendPID(handle) }
+
+    /// Runs a command that may wait for other sessions, or starts one that sends data.
+    func run(_ command: String, whileWaiting report: () -> Void = {}) throws {
+        guard PQsendQuery(handle, command) == 1 else { throw failure }
+        try readResults(whileWaiting: report)
+    }
+
+    func next(until deadline: ContinuousClock.Instant) throws -> Item {
+        while true {
+            var buffer: UnsafeMutablePointer<CChar>?
+            let count = Int(PQgetCopyData(handle, &buffer, 1))
+            defer { PQfreemem(buffer) }
+            switch count {
+            case 1...: return .data(Array(UnsafeRawBufferPointer(start: buffer, count: count)))
+            case 0: guard try fill(until: deadline) else { return .timeout }
+            case -1:
+                try readResults {}
+                return .end
+            default: throw failure
+            }
+        }
+    }
+
+    func send(_ bytes: [UInt8]) throws {
+        let queued = PQputCopyData(
+            handle, bytes.map { CChar(truncatingIfNeeded: $0) }, Int32(bytes.count))
+        guard queued == 1, PQflush(handle) == 0 else { throw failure }
+    }
+
+    private func readResults(whileWaiting report: () -> Void) throws {
+        while true {
+            while PQisBusy(handle) == 1 {
+                if try !fill(until: .now + .seconds(2)) { report() }
+            }
+            guard let result = PQgetResult(handle) else { return }
+            if [PGRES_COPY_OUT, PGRES_COPY_IN, PGRES_COPY_BOTH].contains(PQresultStatus(result)) {
+                return PQclear(result)
+            }
+            _ = try connection.rows(of: result)
+        }
+    }
+
+    /// Reads from the socket. Call it only when libpq has no whole message, to bound its buffer.
+    private func fill(until deadline: ContinuousClock.Instant) throws -> Bool {
+        try Task.checkCancellation()
+        var socket = pollfd(fd: PQsocket(handle), events: Int16(POLLIN), revents: 0)
+        let milliseconds = Int32(max(0, (deadline - .now) / .milliseconds(1)))
+        let isReadable = poll(&socket, 1, milliseconds) > 0
+        guard PQconsumeInput(handle) == 1 else { throw failure }
+        return isReadable
+    }
+
+    private var failure: BridgeError {
+        BridgeError("PostgreSQL: \(String(cString: PQerrorMessage(handle)))")
+    }
+}
+
+extension PostgresConnection {
+    /// Connects with fixed output formats, so that a value has the same text in every session.
+    convenience init(source settings: PostgresSourceSettings, replication: String? = nil) throws {
+        try self.init(
+            url: settings.url, credentials: settings.credentials, replication: replication)
+        guard PQserverVersion(handle) >= 130_000 else {
+            throw BridgeError("a source needs PostgreSQL 13 or later")
+        }
+        // The server's keepalives release the lock of a bridge whose host has lost power.
+        try run(
+            """
+            SET DateStyle = ISO; SET TimeZone = UTC; SET IntervalStyle = iso_8601;
+            SET extra_float_digits = 3; SET bytea_output = hex; SET row_security = off;
+            SET standard_conforming_strings = on; SET jit = off; SET statement_timeout = 0;
+            SET idle_in_transaction_session_timeout = 0; SET tcp_keepalives_idle = 20;
+            SET tcp_keepalives_interval = 5; SET tcp_keepalives_count = 4
+            """)
+    }
+
+    /// Quotes text for a statement in a session with `standard_conforming_strings`.
+    static func constant(_ text: some Sequence<UInt8>) -> String {
+        let escaped = text.flatMap { $0 == UInt8(ascii: "'") ? [$0, $0] : [$0] }
+        return "'\(String(decoding: escaped, as: UTF8.self))'"
+    }
+}

@@ -1,0 +1,472 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The PostgreSQL source. PostgreSQL's own to_jsonb says what the records must be."""
+
+import json
+import re
+import shutil
+import signal
+import unittest
+from decimal import Decimal
+
+import psycopg
+import suite
+import yaml
+from harness import eventually
+from harness.brokers import Postgres
+
+# Text that does not compress, so that PostgreSQL stores it out of line.
+LARGE = "(SELECT string_agg(md5(n::text), '') FROM generate_series(1, {}) n)"
+
+
+def exact(text):
+    return json.loads(text, parse_float=Decimal)
+
+
+class PostgresSourceTests(suite.Fixture, unittest.TestCase):
+    @classmethod
+    def start_target(cls):
+        cls.server = Postgres(cls.sandbox, cls.tls)
+        cls.server.settings = {"wal_level": "logical", "max_replication_slots": "50", "fsync": "off"}
+        cls.server.settings |= {"timezone": "Asia/Tokyo", "datestyle": "German"}
+        cls.server.start()
+        cls.addClassCleanup(lambda: cls.server.stop())
+
+    def setUp(self):
+        super().setUp()
+        self.sql(f"CREATE SCHEMA {self.name}")
+
+    def connect(self):
+        options = f"-c search_path={self.name} -c timezone=UTC -c intervalstyle=iso_8601 -c datestyle=ISO"
+        return psycopg.connect(self.server.socket_url, autocommit=True, options=options)
+
+    def sql(self, statement):
+        with self.connect() as connection:
+            cursor = connection.execute(statement)
+            return cursor.fetchall() if cursor.description else None
+
+    def create(self, rows=3, more=""):
+        self.sql(f"CREATE TABLE items (id int PRIMARY KEY, cents int {more})")
+        self.sql(f"INSERT INTO items SELECT n, 100 FROM generate_series(1, {rows}) n")
+
+    def configure(self, merge="register", audience="all", **settings):
+        self.namespace(self.name, merge, audience)
+        url = f"postgresql://localhost:{self.server.port}/postgres"
+        self.source = {"type": "postgres", "url": url, "schema": self.name, "table": "items"} | self.tls.settings
+        self.source |= {"namespace": self.name, "key": "{json.id}"} | settings
+        self.runner = self.bridge(sources={"in": self.source})
+
+    def follow(self, **settings):
+        self.configure(**settings)
+        self.runner.start()
+        self.await_snapshots(1)
+
+    def log(self):
+        return "".join(log.read_text() for log in self.runner.logs)
+
+    def await_snapshots(self, count):
+        eventually(lambda: self.log().count("the snapshot is complete") >= count, f"snapshot {count}")
+
+    def assert_streamed(self):
+        self.assertEqual(self.log().count("taking a snapshot"), 1)
+
+    def listing(self, query=""):
+        path = f"/v1/records/{self.source['namespace']}{query}"
+        lines = self.first.http("GET", path, None, {"Accept": "application/x-ndjson"}).body.splitlines()
+        return {record["key"]: record for record in map(json.loads, lines)}
+
+    def assert_mirrors(self, select="SELECT * FROM items", query="", others=None):
+        def records():
+            return {key: exact(record["text"]) for key, record in self.listing(query).items()}
+
+        rows = {key: exact(row) for key, row in self.sql(f"SELECT id::text, to_jsonb(r)::text FROM ({select}) r")}
+        rows |= others or {}
+        try:
+            eventually(lambda: records() == rows, "the records to equal the rows")
+        finally:
+            self.assertEqual(records(), rows)
+
+    def slot(self, expression):
+        where = f"starts_with(slot_name, 'meshbridge_{self.name}_')"
+        return self.sql(f"SELECT {expression} FROM pg_replication_slots WHERE {where}")[0][0]
+
+    def await_confirmation(self, statement):
+        [(before,)] = self.sql("SELECT pg_current_wal_lsn()::text")
+        self.sql(statement)
+        eventually(lambda: self.slot(f"confirmed_flush_lsn > '{before}'"), "the slot to advance")
+
+    def kill(self):
+        self.runner.stop(signal.SIGKILL)
+        eventually(lambda: not self.slot("active"), "the release of the slot")
+
+    def start_standby(self):
+        standby = self.bridge(f"{self.name}-standby", sources={"in": self.source})
+        standby.settings["name"] = self.name
+        standby.start()
+        return standby
+
+    def test_values_are_exact_and_equal_in_snapshot_and_stream(self):
+        self.sql("CREATE DOMAIN price AS numeric; CREATE DOMAIN sizes AS int[]; CREATE TYPE mood AS ENUM ('ok')")
+        values = r"""
+            9223372036854775807 AS big, 12345678901234567890.1234567890::price AS price, 0.1::float8 + 0.2 AS sum,
+            1e-30::float4 AS tiny, 'NaN'::numeric AS nan, '-Infinity'::float8 AS low, true AS yes, NULL::text AS nil,
+            '' AS empty, '\N' AS marker, E'\t\n\r\b\f\x0b\x01"\\é😀' AS "odd ""name", '\x00ff'::bytea AS bytes,
+            '{"a": [1.10, "\n"]}'::jsonb AS document, '2026-01-02 03:04:05.6+02'::timestamptz AS moment,
+            '2026-01-02 03:04'::timestamp AS wall, '2026-01-02'::date AS date, '1 day 2 hours'::interval AS span,
+            ARRAY['a b', NULL, 'NULL', '', '{",\}', 'x'] AS words, '[0:1][1:1]={{1},{2}}'::sizes AS grid,
+            '{}'::int[] AS none, ARRAY['{"a":"b"}'::jsonb] AS documents, ARRAY[box '1,1,0,0', '2,2,0,0'] AS boxes,
+            'ok'::mood AS mood, point '1,2' AS point"""
+        self.sql(f"CREATE TABLE items AS SELECT 1 AS id, {values}; ALTER TABLE items ADD PRIMARY KEY (id)")
+        self.follow()
+        self.sql(f"INSERT INTO items SELECT 2, {values}")
+        self.assert_mirrors()
+        records = self.listing()
+        self.assertEqual(records["1"]["text"].replace('"id":1', '"id":2'), records["2"]["text"])
+        self.assert_streamed()
+
+    def test_changes_and_a_transaction_larger_than_a_batch(self):
+        self.create()
+        self.follow()
+        self.sql("UPDATE items SET cents = 5 WHERE id = 1; UPDATE items SET id = 9 WHERE id = 2")
+        self.sql("DELETE FROM items WHERE id = 3; INSERT INTO items VALUES (4, 1); DELETE FROM items WHERE id = 4")
+        self.sql("BEGIN; DELETE FROM items; ROLLBACK")
+        self.assert_mirrors()
+        self.sql("INSERT INTO items SELECT generate_series(10, 2100), 1; UPDATE items SET cents = 2 WHERE id < 20")
+        eventually(lambda: self.first.http("GET", f"/v1/records/{self.name}/10").status == 200, "the first batch")
+        self.kill()
+        self.runner.start()
+        self.assert_mirrors()
+        self.assert_streamed()
+
+    def test_rows_move_between_sites_and_out_of_the_filter(self):
+        self.create(4, ", shop text DEFAULT 'hq', cost int")
+        self.sql("ALTER TABLE items REPLICA IDENTITY FULL; UPDATE items SET cents = 0 WHERE id = 4")
+        self.follow(audience="site", site="{json.shop}", filter={"cents": {"$gt": 0}}, columns=["id", "cents", "shop"])
+        self.put(self.name, "4", {"own": 1})
+        untouched = self.listing()["3"]["etag"]
+        self.sql("UPDATE items SET cost = 7; DELETE FROM items WHERE id = 4")
+        self.sql("UPDATE items SET shop = 's1' WHERE id = 1; UPDATE items SET cents = 0 WHERE id = 2")
+        select = "SELECT id, cents, shop FROM items WHERE cents > 0 AND shop = '{}'"
+        self.assert_mirrors(select.format("hq"), others={"4": {"own": 1}})
+        self.assert_mirrors(select.format("s1"), "?site=s1")
+        self.assert_streamed()
+        self.sql("TRUNCATE items; INSERT INTO items VALUES (3, 100)")
+        self.assert_mirrors(select.format("s1"), "?site=s1")
+        self.assertEqual(self.listing()["3"]["etag"], untouched)
+
+    def test_unchanged_large_columns_keep_their_values(self):
+        self.create(3, ", long_notes text")
+        self.sql(f"UPDATE items SET long_notes = id || {LARGE.format(400)}")
+        self.follow()
+        self.sql("UPDATE items SET cents = 1; UPDATE items SET id = 7 WHERE id = 2; DELETE FROM items WHERE id = 3")
+        self.assert_mirrors()
+        self.sql("ALTER TABLE items REPLICA IDENTITY FULL; UPDATE items SET cents = 2")
+        self.assert_mirrors()
+        self.assert_streamed()
+
+    def test_a_large_column_that_was_read_ahead_does_not_go_back(self):
+        self.create(2, ", long_notes text")
+        self.sql(f"UPDATE items SET long_notes = {LARGE.format(400)}")
+        self.follow()
+        self.kill()
+        # The second value is too large for a record, so an attempt to write it leaves a dead letter.
+        for change in ("cents = 1", f"long_notes = {LARGE.format(2100)}", f"long_notes = {LARGE.format(500)}"):
+            self.sql(f"UPDATE items SET {change} WHERE id = 1")
+            self.sql("UPDATE items SET long_notes = repeat('ends a batch', 5000), cents = cents + 1 WHERE id = 2;" * 40)
+        self.runner.start()
+        self.assert_mirrors()
+        self.assertNotIn("the limit is", self.log())
+        self.assert_streamed()
+
+    def test_a_lost_checkpoint_is_repaired_while_running(self):
+        self.create()
+        self.follow()
+        self.first.http("DELETE", f"/v1/records/{self.name}/1")
+        self.first.http("DELETE", f"/v1/records/meshbridge/progress/{self.name}/in/postgres")
+        self.assert_mirrors()
+
+    def test_a_reload_writes_only_differences_and_spares_other_writers(self):
+        self.create()
+        self.follow(audience="site")
+        self.put(self.name, "other", {"own": 1})
+        untouched = self.listing()["1"]["etag"]
+        self.sql("TRUNCATE items; INSERT INTO items VALUES (1, 100), (2, 200)")
+        self.assert_mirrors(others={"other": {"own": 1}})
+        self.assertEqual(self.listing()["1"]["etag"], untouched)
+
+    def test_a_fields_namespace_mirrors_a_table(self):
+        self.create()
+        self.follow(merge="fields")
+        self.sql("UPDATE items SET cents = 5")
+        self.assert_mirrors()
+        untouched = self.listing()["1"]["etag"]
+        self.sql("TRUNCATE items; INSERT INTO items VALUES (1, 5)")
+        self.assert_mirrors()
+        self.assertEqual(self.listing()["1"]["etag"], untouched)
+
+    def test_changed_columns_and_a_recreated_table(self):
+        self.create()
+        self.follow()
+        for statement in (
+            "ALTER TABLE items ADD vat int DEFAULT 19",
+            "UPDATE items SET cents = 1; ALTER TABLE items DROP cents; UPDATE items SET vat = 7 WHERE id = 1",
+            "DROP TABLE items; CREATE TABLE items (id text PRIMARY KEY); INSERT INTO items VALUES ('a')",
+            "INSERT INTO items VALUES ('\u00e9'), ('e\u0301')",
+        ):
+            self.sql(statement)
+            self.assert_mirrors()
+
+    def test_partitions(self):
+        self.sql(
+            """CREATE TABLE items (id int PRIMARY KEY, cents int) PARTITION BY RANGE (id);
+            CREATE TABLE low PARTITION OF items FOR VALUES FROM (0) TO (10);
+            CREATE TABLE high (cents int, id int NOT NULL);
+            ALTER TABLE items ATTACH PARTITION high FOR VALUES FROM (10) TO (20);
+            INSERT INTO items VALUES (1, 100), (2, 200), (11, 300)"""
+        )
+        self.follow()
+        self.sql("UPDATE items SET id = 12 WHERE id = 2")
+        self.assert_mirrors()
+        self.assert_streamed()
+        for statement in (
+            "CREATE TABLE rest PARTITION OF items DEFAULT; INSERT INTO items VALUES (30, 1)",
+            "TRUNCATE low",
+            "ALTER TABLE items DETACH PARTITION high",
+        ):
+            self.sql(statement)
+            self.assert_mirrors()
+
+    def test_a_changed_mapping_removes_the_old_records(self):
+        self.create()
+        self.follow(key="old/{json.id}")
+        self.kill()
+        self.source |= {"namespace": self.namespace(f"{self.name}-new", "register"), "key": "{json.id}"}
+        self.runner.start()
+        self.await_snapshots(2)
+        self.assert_mirrors()
+        self.assertEqual(self.records(self.name, self.first), [])
+
+    def test_a_dropped_advanced_or_invalidated_slot_is_repaired(self):
+        def invalidate():
+            self.sql("ALTER SYSTEM SET max_slot_wal_keep_size = 0")
+            self.sql("SELECT pg_reload_conf()")
+            while self.slot("wal_status") != "lost":
+                self.sql("SELECT pg_switch_wal(); CHECKPOINT")
+            self.sql("ALTER SYSTEM RESET max_slot_wal_keep_size")
+            self.sql("SELECT pg_reload_conf()")
+
+        self.create(4)
+        self.follow()
+        untouched = self.listing()["4"]["etag"]
+        faults = (
+            lambda: self.slot("pg_drop_replication_slot(slot_name)"),
+            lambda: self.slot("pg_replication_slot_advance(slot_name, pg_current_wal_lsn())"),
+            invalidate,
+        )
+        for number, fault in enumerate(faults, 1):
+            self.kill()
+            self.sql(f"DELETE FROM items WHERE id = {number}")
+            fault()
+            self.runner.start()
+            self.await_snapshots(number + 1)
+            self.assert_mirrors()
+        self.assertEqual(self.listing()["4"]["etag"], untouched)
+
+    def test_a_database_that_is_restored_with_its_slot_is_noticed(self):
+        self.create()
+        self.follow()
+        data, backup = self.server.folder / "data", self.server.folder / "backup"
+        self.server.stop(signal.SIGINT)  # A clean shutdown waits for the bridge's confirmation.
+        shutil.copytree(data, backup)
+        self.server.start()
+        self.sql("INSERT INTO items VALUES (4, 1)")
+        self.assert_mirrors()
+        self.kill()
+        self.server.stop()
+        shutil.rmtree(data)
+        backup.rename(data)
+        self.server.start()
+        self.sql("INSERT INTO items VALUES (5, 1)")
+        self.sql("CREATE TABLE filler AS SELECT generate_series(1, 20000)")
+        self.runner.start()
+        self.assert_mirrors()
+        self.assertIn("the database was restored", self.log())
+
+    def test_a_slot_that_a_crash_moves_back_repeats_no_write(self):
+        self.create()
+        self.follow()
+        for cents in (1, 2):
+            self.await_confirmation(f"UPDATE items SET cents = {cents} WHERE id = 1")
+        self.assert_mirrors()
+        self.kill()
+        untouched, confirmed = self.listing()["1"]["etag"], self.slot("confirmed_flush_lsn::text")
+        self.server.stop()
+        self.server.start()
+        if not self.slot(f"confirmed_flush_lsn < '{confirmed}'"):
+            self.skipTest("PostgreSQL happened to save the slot")
+        self.sql("DELETE FROM items WHERE id = 2")
+        self.runner.start()
+        self.assert_mirrors()
+        self.assertEqual(self.listing()["1"]["etag"], untouched)
+        self.assert_streamed()
+
+    def test_no_old_price_reappears_when_everything_is_killed(self):
+        self.create(20)
+        self.follow(ack="site:2")
+        prices = [100]
+
+        def step(_):
+            try:
+                self.sql("UPDATE items SET cents = cents + 1")
+                response = self.first.http("GET", f"/v1/records/{self.name}/1")
+            except (psycopg.OperationalError, OSError):
+                return
+            if response.status < 500:
+                prices.append(response.json()["cents"])
+
+        def restart_meshd():
+            self.first.stop(signal.SIGKILL)
+            self.start_meshd(self.first)
+
+        crashes = [
+            lambda: (self.kill(), self.runner.start()),
+            lambda: (self.server.stop(), self.server.start()),
+            restart_meshd,
+        ]
+        with suite.continuously(step):
+            for crash in crashes * suite.KILL_ROUNDS:
+                crash()
+                [(goal,)] = self.sql("SELECT max(cents) + 3 FROM items")
+                eventually(lambda goal=goal: prices[-1] >= goal, "a new price", 90)
+        self.assert_mirrors()
+        self.assertEqual(prices, sorted(prices))
+
+    def test_an_interrupted_snapshot_leaves_no_stale_row_and_blocks_no_migration(self):
+        self.create(2100)
+        self.configure(ack="site:2")
+        with self.connect() as connection, connection.transaction():
+            connection.execute("UPDATE items SET cents = 2 WHERE id = 3")
+            self.runner.start()
+            eventually(lambda: "waits for open transactions" in self.log(), "the snapshot to wait")
+            self.second.stop()  # The first batch then never becomes durable.
+        eventually(lambda: self.first.http("GET", f"/v1/records/{self.name}/1").status == 200, "the first row")
+        self.sql("BEGIN; SET LOCAL lock_timeout = '30s'; LOCK items; COMMIT")
+        self.kill()
+        self.assertNotIn("complete\n", self.log())
+        self.sql("DELETE FROM items WHERE id = 1 OR id > 900; UPDATE items SET cents = 1 WHERE id = 2")
+        self.start_meshd(self.second)
+        self.runner.start()
+        self.assert_mirrors()
+
+    def test_retained_wal_is_reported_and_released(self):
+        self.create()
+        self.follow(wal_warning_mib=1)
+        self.await_confirmation("CREATE TABLE filler AS SELECT generate_series(1, 40000)")
+        self.first.ctl("bridge", "pause", f"{self.name}/in")
+        eventually(lambda: "paused" in self.log(), "the pause")
+        self.sql("INSERT INTO filler TABLE filler")
+        eventually(lambda: "more than 1 MiB of WAL" in json.dumps(self.status("in")), "the warning")
+        eventually(lambda: self.runner.metric("retained_bytes", "in") > 1 << 20, "the metric")
+        self.first.ctl("bridge", "resume", f"{self.name}/in")
+
+        def released():
+            self.sql("CHECKPOINT; UPDATE items SET cents = cents + 1")
+            return self.runner.metric("retained_bytes", "in") < 1 << 20
+
+        eventually(released, "the release of the WAL")
+
+    def test_a_second_bridge_waits_and_takes_over(self):
+        self.create()
+        self.follow()
+        standby = self.start_standby()
+        standby.wait_for("standby", "in")
+        self.runner.stop(signal.SIGKILL)
+        self.sql("DELETE FROM items WHERE id = 1")
+        self.assert_mirrors()
+        self.assertNotIn("snapshot", standby.logs[0].read_text())
+
+    def test_a_frozen_bridge_that_wakes_after_a_takeover_leaves_no_old_price(self):
+        self.create(0)
+        self.follow()
+        self.sql("INSERT INTO items SELECT generate_series(1, 1500), 1")
+        path = f"/v1/records/meshbridge/progress/{self.name}/in/postgres"
+        eventually(lambda: b"ordinal" in self.first.http("GET", path).body, "the start of the batch")
+        self.runner.process.send_signal(signal.SIGSTOP)
+        self.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'meshbridge'")
+        self.sql("UPDATE items SET cents = 2")
+        self.start_standby()
+        self.assert_mirrors()
+        self.runner.process.send_signal(signal.SIGCONT)
+        eventually(lambda: "retrying" in self.log(), "the first bridge to notice")
+        self.assert_mirrors()
+
+    def test_a_refused_row_is_a_dead_letter_that_cannot_undo_its_correction(self):
+        self.create(2, ", long_notes text")
+        self.follow()
+        self.sql(f"UPDATE items SET long_notes = {LARGE.format(2100)} WHERE id = 1")
+        [letter] = self.dead_letters("in", 1)
+        self.assertIn("the limit is 65536", letter["reason"])
+        self.sql("UPDATE items SET long_notes = 'short'")
+        self.assert_mirrors()
+        self.first.ctl("bridge", "replay", f"{self.name}/in", "--all")
+        eventually(lambda: "superseded" in self.dead_letters("in", 1)[0]["reason"], "the refusal of the replay")
+        self.assert_mirrors()
+
+    def test_check_prints_the_sql_that_prepares_the_database(self):
+        self.sql("CREATE UNLOGGED TABLE items AS SELECT 1 AS id; ALTER TABLE items ENABLE ROW LEVEL SECURITY")
+        self.sql(f"CREATE ROLE reader LOGIN PASSWORD '{self.tls.password_file.read_text().strip()}'")
+        self.sql("REVOKE TEMPORARY ON DATABASE postgres FROM PUBLIC")
+        self.configure(username="reader")
+        result = self.runner.check()
+        self.assertEqual(result.returncode, 1)
+        self.sql(result.stdout.partition("not prepared:")[2])
+        self.assertEqual(self.runner.check().returncode, 0)
+        self.runner.start()
+        self.await_snapshots(1)
+        self.sql("UPDATE items SET id = 2")
+        self.assert_mirrors()
+
+    def test_check_names_each_mistake(self):
+        self.create(1, ", twice int GENERATED ALWAYS AS (2 * cents) STORED")
+        self.sql("CREATE PUBLICATION inserts FOR TABLE items WITH (publish = insert)")
+        self.sql("CREATE PUBLICATION some_rows FOR TABLE items WHERE (id > 5)")
+        self.configure()
+        plain = Postgres(self.sandbox, name="plain")
+        plain.start()
+        self.addCleanup(plain.stop)
+        with psycopg.connect(plain.socket_url) as connection:
+            connection.execute("CREATE TABLE items (id int PRIMARY KEY)")
+        for settings, message in (
+            ({"url": plain.socket_url, "schema": "public"}, "ALTER SYSTEM SET wal_level = logical;"),
+            ({"table": "missing"}, f"has no table {self.name}.missing"),
+            ({"columns": ["id", "twice"]}, "no column 'twice', or it is generated"),
+            ({"columns": ["cents"]}, "must include 'id'"),
+            ({"key": "{hash}"}, "a row has no {hash}"),
+            ({"filter": {"cents": 1}}, "The replica identity lacks cents"),
+            ({"publication": "inserts"}, "omits rows, columns or operations"),
+            ({"publication": "some_rows"}, "omits rows, columns or operations"),
+            ({"namespace": self.namespace("entries", "log")}, "cannot mirror a table"),
+        ):
+            with self.subTest(settings):
+                self.runner.settings["sources"]["in"] = self.source | settings
+                result = self.runner.check()
+                self.assertNotEqual(result.returncode, 0)
+                self.assertIn(message, result.stdout + result.stderr)
+
+    def test_a_table_without_a_replica_identity_is_never_published(self):
+        self.sql("CREATE TABLE items (id int UNIQUE); INSERT INTO items VALUES (1)")
+        self.configure()
+        self.runner.start()
+        eventually(lambda: "REPLICA IDENTITY FULL" in self.log(), "the reason")
+        self.sql("UPDATE items SET id = 2")
+        self.sql("ALTER TABLE items REPLICA IDENTITY FULL")
+        self.assert_mirrors()
+
+    def test_the_example_of_the_manual(self):
+        page = (suite.TARGET_PAGES / "PostgreSQLSource.md").read_text()
+        sql, example, record = (re.search(rf"```{kind}\n(.*?)```", page, re.S)[1] for kind in ("sql", "yaml", "json"))
+        self.sql(f"SET search_path = public; {sql}")
+        self.namespace("prices", "register")
+        connectors = yaml.safe_load(example)
+        connectors["sources"]["prices"] |= {"url": self.server.socket_url, "password_file": None}
+        self.bridge(**connectors).start()
+        eventually(lambda: self.records("prices") == [("soup", record.strip())], "the price")

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import Testing
+
+@Suite struct ReplicationTests {
+    private typealias Position = ReplicationCheckpoint.Position
+
+    private let start = Position(server: "s", version: "v", snapshot: 5)
+
+    private func resume(_ position: Position?, slot: LSN?, end: LSN = 1000) throws
+        -> ReplicationCursor
+    {
+        try ReplicationCursor(
+            position, slot: ReplicationSlot(confirmed: slot, end: end), server: "s", version: "v")
+    }
+
+    /// Streams the prices 0 to 8 of one record, three to a transaction, in batches of `size`. It
+    /// crashes between writing the batch `crash` and storing that it did.
+    private func run(_ stored: inout Position, slot: LSN, size: Int, crash: Int?) throws -> [Int] {
+        var cursor = try resume(stored, slot: slot)
+        var written: [Int] = []
+        var count = 0
+        for price in 0..<9 {
+            let commit = LSN(10 + price / 3 * 10)
+            guard commit >= slot else { continue }
+            if price % 3 == 0 { try cursor.begin(commit: commit, time: commit) }
+            if try cursor.admitChange() { count += 1 }
+            if price % 3 == 2 { try cursor.commit(end: commit + 10) }
+            guard cursor.mayEndBatch, count >= (price == 8 ? 1 : size) else { continue }
+            cursor.markAttempted()
+            stored = cursor.position
+            written.append(price)
+            if written.count == crash { break }
+            cursor.markApplied()
+            (stored, count) = (cursor.position, 0)
+        }
+        return written
+    }
+
+    @Test(arguments: 1...9, 1...9)
+    func noPriceReturnsWhateverTheBatchesBeforeAndAfterACrash(before: Int, after: Int) throws {
+        for crash in 1...9 {
+            for slotMovesBack in [false, true] {
+                var stored = start
+                var prices = try run(&stored, slot: 5, size: before, crash: crash)
+                let slot = slotMovesBack ? 5 : stored.confirmed
+                prices += try run(&stored, slot: slot, size: after, crash: nil)
+                #expect(prices == prices.sorted())
+                #expect(prices.last == 8)
+            }
+        }
+    }
+
+    @Test func aSlotThatDoesNotFitNeedsASnapshot() {
+        #expect(throws: SnapshotNeeded.noPosition) { try resume(nil, slot: 5) }
+        #expect(throws: SnapshotNeeded.slotLost) { try resume(start, slot: nil) }
+        #expect(throws: SnapshotNeeded.slotAhead) { try resume(start, slot: 6) }
+        #expect(throws: SnapshotNeeded.otherHistory) { try resume(start, slot: 4) }
+    }
+
+    @Test(arguments: [LSN(29), 30, 31])
+    func anotherTransactionInPlaceOfTheLastNeedsASnapshot(commit: LSN) throws {
+        var stored = start
+        _ = try run(&stored, slot: 5, size: 1, crash: nil)
+        let resumed = try resume(stored, slot: 5)
+        #expect(throws: SnapshotNeeded.otherHistory) {
+            var cursor = resumed
+            try cursor.begin(commit: commit, time: 777)
+            for _ in 0..<3 { _ = try cursor.admitChange() }
+            try cursor.commit(end: commit + 10)
+        }
+    }
+
+    @Test func anUpdateIsDecodedOnlyAtItsFullLength() throws {
+        let header = "w" + String(repeating: "\0", count: 24)
+        let bytes = Array("\(header)U\0\0\0\u{7}K\0\u{1}nN\0\u{2}t\0\0\0\u{1}5u".utf8)
+        guard case .change(let change) = try ReplicationMessage(bytes) else {
+            Issue.record("the message is not a change")
+            return
+        }
+        #expect(change.relation == 7)
+        #expect(change.old == [ColumnValue.null])
+        #expect(change.new == [ColumnValue.text([0x35]), .unchanged])
+        for length in bytes.indices {
+            #expect(throws: BridgeError.self) { try ReplicationMessage(Array(bytes[..<length])) }
+        }
+        #expect(throws: BridgeError.self) { try ReplicationMessage(bytes + [0]) }
+    }
+}
