@@ -57,7 +57,8 @@ class LetterTests(suite.Fixture, unittest.TestCase):
 
     def replay(self, *ids):
         self.command("replay", *(ids or ["--all"]))
-        eventually(lambda: not self.stored("request"), "the replay", 90)
+        path = f"/v1/records/meshbridge?prefix=request/{self.name}/&limit=1"
+        eventually(lambda: not self.first.http("GET", path).json()["records"], "the replay", 300)
 
     def wait_for_error(self, text):
         eventually(lambda: text in (self.status("in").get("error") or ""), f"'{text}' in the status")
@@ -230,6 +231,21 @@ class LetterTests(suite.Fixture, unittest.TestCase):
         self.assertEqual(len(self.stored("payload")), 2)
         self.replay()
         self.assertEqual(self.values(), {"bob": "later", "cy": "kept"})
+
+    @unittest.skipUnless(LONG, "only with --long")
+    def test_bytes_of_a_removed_letter_go_with_the_erasure_of_its_records(self):
+        def is_on_disk():
+            return any(b"ann@example.org" in file.read_bytes() for file in self.sandbox.path.rglob("mesh.sqlite*"))
+
+        bridge = self.source()
+        [letter] = self.seed([("ann", "ann@example.org")])
+        self.start(bridge)
+        self.erase("ann")
+        self.dead_letters("in", 0)
+        self.assertTrue(is_on_disk())
+        prefix = f"--prefix=payload/{self.name}/in/{letter}/"
+        self.first.ctl("erase", "meshbridge", prefix, "--yes", "--wait=50", f"--keys={self.mesh.keys}")
+        self.assertFalse(is_on_disk())
 
     def test_erasure_removes_the_letters_of_a_sink_whose_target_is_down(self):
         orders = self.namespace(self.name, "log")

@@ -55,7 +55,13 @@ actor DeadLetters<Payload: Codable & Sendable> {
     func load() async throws {
         try await refresh()
         (queue, nextReview) = ([], .now)
-        monitor.setWarning("stranded_letters", nil)
+        let reading = monitor.reading
+        if reading.condition.role == .standby {
+            monitor.setWarning("stranded_letters", nil)
+            // An active process of the same name has the same letters, and looks after them.
+            let name = reading.status.name
+            if reading.site.contains(where: { $0.name == name && $0.secondary == true }) { return }
+        }
         if index.entries.isEmpty { return }
         try await applyErasures()
         for (id, action) in try await store.requests() ?? [:] where action == .discard {
