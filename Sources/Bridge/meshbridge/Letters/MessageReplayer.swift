@@ -18,18 +18,27 @@ struct MessageReplayer: Sendable {
     }
 
     private func replay(_ message: Message, entry: LetterIndex.Entry) async throws -> String? {
+        // This reason comes before any other, because no correction can make the letter useful.
+        if entry.letter.superseded == true, let record = mapper.address(of: message),
+            Self.overwrites(try await writer.mesh.mergeKind(of: record.namespace))
+        {
+            return Self.superseded
+        }
         let write: MappedWrite?
         do { write = try mapper.write(for: message) } catch { return error.description }
         guard let write else { return nil }
-        switch try await writer.mergeKind(for: write) {
-        case "register", "fields":
-            do { return try await overwrite(with: write, entry: entry) } catch let problem
-                as Problem where problem.refusesRequest
-            {
-                return problem.isConflict ? Self.superseded : describe(problem)
-            }
-        default: return try await writer.write([write], fallbackKey: UUID().uuidString)
+        guard Self.overwrites(try await writer.mergeKind(for: write)) else {
+            return try await writer.write([write], fallbackKey: UUID().uuidString)
         }
+        do {
+            return try await overwrite(with: write, entry: entry)
+        } catch let problem as Problem where problem.refusesRequest {
+            return problem.isConflict ? Self.superseded : describe(problem)
+        }
+    }
+
+    private static func overwrites(_ mergeKind: String?) -> Bool {
+        mergeKind == "register" || mergeKind == "fields"
     }
 
     private func overwrite(with write: MappedWrite, entry: LetterIndex.Entry) async throws
