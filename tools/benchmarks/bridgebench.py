@@ -4,6 +4,9 @@
 
 BENCH_EVENTS (200,000) are drained and timed. The backlog then grows to BENCH_WAITING (1,000,000), to measure the
 bridge's peak memory while its targets are frozen and while it catches up. BENCH_BIN has the programs.
+
+The PostgreSQL source then mirrors a table of each size in BENCH_ROWS (100000,1000000), and so does a subscription of a
+second PostgreSQL server. BENCH_PARTS (sinks,source) selects what runs.
 """
 
 import json
@@ -14,6 +17,8 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable
+from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +29,8 @@ from harness.brokers.nats import Client
 EVENTS = int(os.environ.get("BENCH_EVENTS", "200000"))
 WAITING = max(EVENTS, int(os.environ.get("BENCH_WAITING", "1000000")))
 PROGRAMS = Path(os.environ.get("BENCH_BIN", TOP / ".build/release")).resolve()
+ROWS = [int(rows) for rows in os.environ.get("BENCH_ROWS", "100000,1000000").split(",")]
+PARTS = os.environ.get("BENCH_PARTS", "sinks,source").split(",")
 PROBES, BATCH = 200, 1000
 
 
@@ -47,6 +54,10 @@ class Psql:
         line: str = self.process.stdout.readline()
         assert line, "psql failed"
         return line.strip()
+
+    def run(self, statements: str) -> None:
+        """Run statements that print nothing."""
+        self.value(f"{statements}; SELECT 1;")
 
 
 class Bench:
@@ -144,9 +155,107 @@ class Bench:
             self.nats.process.send_signal(signal.SIGCONT)
         wait_for_events(bridge, "waiting_postgres", WAITING)
         eventually(lambda: self.client.count("waiting") == WAITING, "NATS to catch up", 600)
-        status = Path(f"/proc/{bridge.process.pid}/status").read_text()
+        peak = peak_rss_mib(bridge)
         bridge.stop()
-        return {"waiting_events": waiting, "peak_rss_mib": int(status.split("VmHWM:")[1].split()[0]) / 1024}
+        return {"waiting_events": waiting, "peak_rss_mib": peak}
+
+
+class SourceBench:
+    """A table of products, which the bridge and PostgreSQL's own subscription follow in turn."""
+
+    def __init__(self, stack: ExitStack, rows: int) -> None:
+        sandbox = stack.enter_context(Sandbox(PROGRAMS))
+        self.rows, mesh = rows, Mesh(sandbox)
+        self.server: Server = mesh.join("centre")
+        self.server.start()
+        mesh.namespace(self.server, "meshbridge", "register", "site")
+        mesh.namespace(self.server, "products", "register", "all")
+        origin, peer = Postgres(sandbox), Postgres(sandbox, name="peer")
+        origin.settings = {"wal_level": "logical"}
+        # By default the subscription could wait five seconds for its worker.
+        peer.settings = {"wal_retrieve_retry_interval": "50ms"}
+        for database in (origin, peer):
+            database.start()
+            stack.callback(database.stop)
+        self.url, self.origin, self.peer = origin.socket_url, Psql(origin), Psql(peer)
+        for session in (self.origin, self.peer):
+            session.run("CREATE TABLE products (id int PRIMARY KEY, cents int, name text, vat numeric, tags text[])")
+
+    def fill(self) -> None:
+        values = "n, 0, 'Tomato soup ' || md5(n::text), 7.00, '{vegan,hot}'"
+        self.origin.run("TRUNCATE products")
+        self.origin.run(f"INSERT INTO products SELECT {values} FROM generate_series(1, {self.rows}) n")
+        self.origin.run("VACUUM ANALYZE products; CHECKPOINT")
+
+    def follow(self, start: Callable[[], object], price: Callable[[int], str]) -> dict[str, float]:
+        """Time the snapshot, single updates and one update of all rows, each until a reader sees its last row."""
+
+        def see(row: int, cents: int, pause: float) -> None:
+            deadline = time.monotonic() + 1800
+            while price(row) != str(cents):
+                assert time.monotonic() < deadline, f"row {row} never cost {cents}"
+                time.sleep(pause)
+
+        self.fill()
+        snapshot = timed(start) + timed(partial(see, self.rows, 0, 0.01))
+        lags = []
+        for cents in range(1, PROBES + 1):
+            self.origin.run(f"UPDATE products SET cents = {cents} WHERE id = 1")
+            lags.append(timed(partial(see, 1, cents, 0)))
+            time.sleep(0.005)
+        self.origin.run("BEGIN; UPDATE products SET cents = -1; UPDATE products SET cents = -2 WHERE id = 1; COMMIT")
+        return {
+            "snapshot_per_s": self.rows / snapshot,
+            "update_per_s": self.rows / timed(partial(see, 1, -2, 0.01)),
+            "median_lag_ms": 1000 * statistics.median(lags),
+        }
+
+    def subscription(self) -> dict[str, float]:
+        """Its commits are durable, as the bridge's writes are."""
+        self.origin.run("CREATE PUBLICATION peer FOR TABLE products")
+        create = f"CREATE SUBSCRIPTION peer CONNECTION '{self.url}' PUBLICATION peer WITH (synchronous_commit = on)"
+        figures = self.follow(
+            lambda: self.peer.run(create),
+            lambda row: self.peer.value(f"SELECT max(cents) FROM products WHERE id = {row};"),
+        )
+        self.peer.run("DROP SUBSCRIPTION peer; DROP TABLE products")
+        return figures
+
+    def bridge(self) -> dict[str, float]:
+        def price(row: int) -> str:
+            response = self.server.http("GET", f"/v1/records/products/{row}")
+            return str(response.json()["cents"]) if response.status == 200 else ""
+
+        source: dict[str, object] = {"type": "postgres", "url": self.url, "table": "products"}
+        source |= {"namespace": "products", "key": "{json.id}"}
+        bridge = Bridge("source", [self.server], sources={"in": source})
+        figures = self.follow(bridge.start, price)
+        assert all(price(row) == "-1" for row in range(self.rows, 1, -97)), "a record missed the update"
+        peak = peak_rss_mib(bridge)
+        bridge.stop()
+
+        source["snapshot"] = "again"
+        seconds = timed(bridge.start) + timed(
+            lambda: eventually(lambda: "snapshot is complete" in bridge.logs[-1].read_text(), "the snapshot", 1800)
+        )
+        assert bridge.metric("events_total", "in") == 0, "a second snapshot found differences"
+        return figures | {"resnapshot_per_s": self.rows / seconds, "peak_rss_mib": max(peak, peak_rss_mib(bridge))}
+
+
+def measure_source(rows: int) -> dict[str, float]:
+    """Each ratio is the bridge's figure divided by the subscription's."""
+    with ExitStack() as stack:
+        bench = SourceBench(stack, rows)
+        peer, figures = bench.subscription(), bench.bridge()
+    for name, value in peer.items():
+        figures |= {f"peer_{name}": value, f"{name}_ratio": figures[name] / value}
+    print(rows, figures, file=sys.stderr)
+    return {f"source_{rows}_{name}": round(value, 3) for name, value in figures.items()}
+
+
+def peak_rss_mib(bridge: Bridge) -> float:
+    status = Path(f"/proc/{bridge.process.pid}/status").read_text()
+    return int(status.split("VmHWM:")[1].split()[0]) / 1024
 
 
 def wait_for_events(bridge: Bridge, connector: str, count: int) -> None:
@@ -175,12 +284,21 @@ def measure(bench: Bench) -> dict[str, Any]:
 
 
 def main() -> None:
-    with Sandbox(PROGRAMS) as sandbox:
-        bench = Bench(sandbox)
-        try:
-            print(json.dumps(measure(bench)))
-        finally:
-            bench.postgres.stop()
+    if not {"sinks", "source"}.issuperset(PARTS):
+        sys.exit("BENCH_PARTS can name only sinks and source")
+    figures: dict[str, Any] = {"goals_met": {}}
+    if "sinks" in PARTS:
+        with Sandbox(PROGRAMS) as sandbox:
+            bench = Bench(sandbox)
+            try:
+                figures = measure(bench)
+            finally:
+                bench.postgres.stop()
+    if "source" in PARTS:
+        for rows in ROWS:
+            figures |= measure_source(rows)
+        figures["goals_met"]["source_memory"] = all(figures[f"source_{rows}_peak_rss_mib"] < 64 for rows in ROWS)
+    print(json.dumps(figures))
 
 
 if __name__ == "__main__":

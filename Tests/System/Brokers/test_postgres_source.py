@@ -384,6 +384,7 @@ class PostgresSourceTests(suite.Fixture, unittest.TestCase):
         self.assert_mirrors()
         self.assertNotIn("snapshot", standby.logs[0].read_text())
 
+    @unittest.skipUnless(suite.KILL_ROUNDS > 1, "needs --long")
     def test_a_frozen_bridge_that_wakes_after_a_takeover_leaves_no_old_price(self):
         self.create(0)
         self.follow()

@@ -6,7 +6,7 @@ import MeshClient
 
 /// The records that a source wrote before a snapshot, and that no row has matched yet.
 ///
-/// They are kept in a temporary table, because the bridge has neither the memory nor a disk for them.
+/// They are kept in a temporary table, because the bridge has little memory and no disk.
 final class RecordInventory {
     private static let table = "pg_temp.meshbridge_records"
 
