@@ -3,6 +3,8 @@
 
 import contextlib
 import json
+import re
+import shlex
 import signal
 import time
 import unittest
@@ -208,16 +210,30 @@ class RabbitMQTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, u
             self.server.ctl("set_disk_free_limit", "50MB")
         self.assert_delivered(bridge, keys)
 
-    def test_sources_queue_has_no_delivery_limit(self):
+    def test_read_only_token_leaves_the_messages_with_the_broker(self):
+        self.declare(self.name, QUORUM | {"x-delivery-limit": 0})  # One redelivery would drop them.
+        super().test_read_only_token_leaves_the_messages_with_the_broker()
+
+    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
+    def test_policy_of_the_manual_lifts_the_delivery_limit(self):
         orders = self.namespace(self.name, "log")
         bridge = self.start_source(orders)
         bridge.stop()
+        command = re.search("rabbitmqctl (set_policy .*)", (suite.TARGET_PAGES / "RabbitMQ.md").read_text())[1]
+        self.server.ctl(*shlex.split(command.replace("prices", self.name)))
         self.send(key="kept")
         for number in range(25):
             with self.channel() as channel:
                 eventually(lambda: channel.basic_get(self.name)[0], f"delivery {number}")
         bridge.start()
         self.assert_becomes(lambda: self.logged_keys(orders), ["kept"])
+
+    def test_publisher_can_declare_a_sources_queue_as_a_plain_quorum_queue(self):
+        orders = self.namespace(self.name, "log")
+        self.start_source(orders)
+        self.declare(self.name, QUORUM)
+        self.send(key="first")
+        self.assert_becomes(lambda: self.logged_keys(orders), ["first"])
 
     def test_consumer_can_declare_a_sinks_queue_as_a_plain_quorum_queue(self):
         orders, bridge = self.start_sink()
@@ -237,6 +253,42 @@ class RabbitMQTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, u
         active.stop(signal.SIGKILL)
         self.append(orders, keys[5:])
         self.assert_delivered(standby, keys, repeats=5)
+
+    def hold_a_price(self):
+        """Return a source that has paused before the last message of its batch."""
+        self.declare(self.name)
+        for number in range(11):
+            self.send(keyless=number)
+        self.send(key="soup", cents=1)
+        source = self.source() | {"namespace": self.namespace(self.name, "register"), "key": "{json.key}"}
+        bridge = self.bridge(sources={"in": source | {"value": "cents"}})
+        bridge.start()
+        eventually(lambda: "in a row" in bridge.logs[-1].read_text(), "the pause")
+        return bridge
+
+    def test_source_drops_its_batch_when_a_standby_has_taken_over(self):
+        former = self.hold_a_price()
+        former.process.send_signal(signal.SIGSTOP)
+        self.server.ctl("close_all_connections", "test")
+        standby = self.bridge(f"{self.name}-standby", sources=former.settings["sources"])
+        standby.settings["name"] = self.name
+        standby.start()
+        self.send(key="soup", cents=2)
+        self.assert_becomes(lambda: self.records(self.name), [("soup", "2")])
+        former.process.send_signal(signal.SIGCONT)
+        former.wait_for("standby", "in")
+        self.assertEqual(self.records(self.name, self.first), [("soup", "2")])
+
+    def test_source_keeps_its_batch_when_it_regains_its_lock(self):
+        def has_queue():
+            with contextlib.suppress(pika.exceptions.ChannelClosedByBroker):
+                return self.consumer_count() is not None
+
+        self.hold_a_price()
+        self.recreate(None)
+        eventually(has_queue, "the new connection")
+        self.first.ctl("bridge", "resume", f"{self.name}/in")
+        self.assert_becomes(lambda: self.records(self.name), [("soup", "1")])
 
     def test_bridges_share_a_queue_if_their_names_differ_or_they_may_not_lock(self):
         source = self.start_source(self.namespace(self.name, "log")).settings["sources"]["in"]

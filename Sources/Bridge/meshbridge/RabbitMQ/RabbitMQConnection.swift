@@ -151,13 +151,6 @@ final class RabbitMQConnection {
         }
         return nil
     }
-
-    var brokerMajorVersion: Int? {
-        let version = amqp_get_server_properties(handle).pointee.fields.first {
-            $0.key.text == "version"
-        }
-        return version?.value.text.flatMap { Int($0.prefix { $0 != "." }) }
-    }
 }
 
 extension RabbitMQConnection {

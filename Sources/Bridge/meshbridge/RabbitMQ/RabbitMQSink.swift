@@ -27,7 +27,7 @@ actor RabbitMQSink: Sink {
         self.settings = settings
         self.routingKey = routingKey
         self.encoder = encoder
-        topology = RabbitMQTopology(settings, role: .publisher, client: client)
+        topology = RabbitMQTopology(settings, client: client)
     }
 
     var window: SendWindow { settings.isPipelined ? .batch : .onePerScope }

@@ -4,7 +4,7 @@ import CRabbitMQ
 import MeshBridgeCore
 
 /// Consumes a queue with manual acknowledgements.
-actor RabbitMQSource: Source {
+actor RabbitMQSource: RelockingSource {
     /// A quorum queue adds these, and they would make each redelivery another dead letter.
     private static let redeliveryHeaders = ["x-delivery-count", "x-acquired-count"]
 
@@ -24,7 +24,7 @@ actor RabbitMQSource: Source {
     init(_ settings: RabbitMQSettings, queue: String, client: String) {
         self.settings = settings
         self.queue = queue
-        topology = RabbitMQTopology(settings, role: .consumer, client: client)
+        topology = RabbitMQTopology(settings, client: client)
     }
 
     func check() throws { try RabbitMQPermissions(settings).checkConsumer(of: queue) }

@@ -5,13 +5,10 @@ import MeshBridgeCore
 
 /// Creates a connector's lock, exchange, queue and bindings, and restores them after a deletion.
 struct RabbitMQTopology {
-    enum Role { case publisher, consumer }
-
     /// The broker does not announce that a binding was deleted.
     private static let bindInterval = Duration.seconds(10)
 
     private let settings: RabbitMQSettings
-    private let role: Role
     private let client: String
     private var attempts = 0
     private var hasWarned = false
@@ -20,9 +17,8 @@ struct RabbitMQTopology {
     /// Set when a queue was lost. The connector takes it and reports it.
     var gap: String?
 
-    init(_ settings: RabbitMQSettings, role: Role, client: String) {
+    init(_ settings: RabbitMQSettings, client: String) {
         self.settings = settings
-        self.role = role
         self.client = client
     }
 
@@ -35,7 +31,8 @@ struct RabbitMQTopology {
         }
         guard let queue = settings.queue else { return connection }
         if try !connection.hasQueue(queue) {
-            try create(queue, on: connection)
+            // Any further argument would break clients that also declare the queue.
+            try connection.declareQueue(queue, arguments: ["x-queue-type": .text("quorum")])
             if hasSeenQueue {
                 gap = "RabbitMQ: the queue '\(queue)' was deleted, with any messages that it held"
             }
@@ -58,17 +55,6 @@ struct RabbitMQTopology {
         if refusal.code == AMQP_RESOURCE_LOCKED { throw Standby() }
         if !hasWarned { Log.warning(client, "running without a lock for a standby: \(refusal)") }
         hasWarned = true
-    }
-
-    private func create(_ queue: String, on connection: RabbitMQConnection) throws {
-        var arguments: AMQPFields = ["x-queue-type": .text("quorum")]
-        // RabbitMQ 4 drops a message after 20 redeliveries. Every client that declares the queue
-        // must repeat this argument, so it is set only where it is needed. The value -1 also means
-        // no limit, but version 3 reads it as 0, and it makes the queue's log grow in some others.
-        if role == .consumer, connection.brokerMajorVersion != 3 {
-            arguments["x-delivery-limit"] = .integer(.max)
-        }
-        try connection.declareQueue(queue, arguments: arguments)
     }
 
     /// Throws if the queue or the exchange is missing, so that the next `connect` creates it.
