@@ -142,6 +142,23 @@ class KafkaTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, unit
         self.first.ctl("erasures", "--wait=50")
         self.assert_becomes(self.retained_keys, {"back"})
 
+    def test_erasure_report_warns_that_a_topic_may_keep_the_value(self):
+        people = self.namespace(self.name, "register")
+        self.append(people, ["gone"])
+        bridge = self.bridge(sinks={"out": self.sink(people)})
+        bridge.start()
+        self.assert_becomes(self.retained_keys, {"gone"})
+        bridge.stop()
+        self.erase(people, "gone")
+        bridge.start()
+        erasures = json.loads(self.first.ctl("erasures", "--wait=50", "-o", "json").stdout)["erasures"]
+        [erasure] = [view["id"] for view in erasures if view["scope"] == f"{people}@all"]
+        self.assertEqual(self.retained_keys(), {"gone"})
+        self.assertRegex(self.first.ctl("erasures", erasure).stdout, "done .*may still hold")
+        self.put(people, "next", 1)
+        result = self.first.ctl("erase", people, "next", "--yes", f"--keys={self.mesh.keys}", "--wait=50")
+        self.assertIn("may still hold", result.stderr)
+
     def test_refused_record_batch_costs_only_its_culprit(self):
         orders, keys = self.namespace(self.name, "log"), faults.numbered(30)
         options = {"batch.num.messages": 10, "linger.ms": 100}
@@ -152,6 +169,7 @@ class KafkaTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, unit
         bridge.start()
         self.assert_delivered(bridge, keys[:12] + keys[13:], letters=1)
 
+    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
     def test_source_stays_in_its_group_while_it_holds_a_batch(self):
         orders, keys = self.namespace(self.name, "log", "site"), faults.numbered(5)
         options = self.source()["options"] | {"max.poll.interval.ms": 6000, "log_level": 4}
@@ -193,6 +211,7 @@ class KafkaTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, unit
         self.assertRegex(output, "failed  sink out: .*Topic authorization failed")
         self.assertRegex(output, "failed  source in: .*Group authorization failed")
 
+    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
     def test_check_names_a_library_that_is_too_old(self):
         sink = self.sink(self.namespace(self.name, "log"))
         scram = {"username": "bridge", "password_file": "password", "options": {"sasl.mechanism": "SCRAM-SHA-512"}}

@@ -6,12 +6,10 @@ import versions
 from harness.brokers import CONDA_PREFIX
 
 SENSITIVE = [
-    "test_check_names_a_library_that_is_too_old",
     "test_check_tests_access_to_the_topic_and_the_group",
     "test_missed_erasure_spares_a_later_value",
     "test_offset_out_of_range_is_a_gap",
     "test_refused_record_batch_costs_only_its_culprit",
-    "test_source_stays_in_its_group_while_it_holds_a_batch",
 ]
 
 

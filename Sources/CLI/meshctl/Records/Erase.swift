@@ -94,6 +94,11 @@ struct Erase: AsyncParsableCommand {
                 Console.complain(
                     "\(sink.name) no longer delivers \(view.scope); erase at its target")
             }
+            for sink in view.connectors ?? [] where sink.state == "done" {
+                Console.complain(
+                    "\(sink.name) has delivered the erasure for \(view.scope); a broker or its consumers may still hold the value"
+                )
+            }
             let servers = view.servers ?? []
             former.formUnion(servers.filter { $0.state == "former" }.map(\.name))
         }

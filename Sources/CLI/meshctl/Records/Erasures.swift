@@ -88,6 +88,7 @@ struct Erasures: AsyncParsableCommand {
     }
 
     private static let sinkNotes = [
+        "done": "delivered; a broker or its consumers may still hold the value",
         "pending": "its target has not confirmed; see 'meshctl bridge status'",
         "refused": "the erasure was refused or skipped; replay its dead letter",
         "too_old": "upgrade meshbridge",
