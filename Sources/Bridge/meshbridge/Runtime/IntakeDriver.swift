@@ -27,7 +27,8 @@ struct IntakeDriver {
     /// Returns once the gap and every message are durable.
     mutating func store(_ received: Received, from connection: SourceConnection) async throws {
         if let gap = received.gap {
-            try await persist(connection) { try await monitor.reportGap(gap) }
+            // No standby would report this gap, so a lost lock must not stop it.
+            try await monitor.retrying { try await monitor.reportGap(gap) }
         }
         if !received.supersededTopics.isEmpty {
             try await persist(connection) {
@@ -116,7 +117,7 @@ struct IntakeDriver {
         let start = ContinuousClock.now
         while true {
             try await Task.sleep(for: Self.pollInterval)
-            try connection.checkFence()
+            try await connection.checkFence()
             if monitor.takeSkip() { return .skipped }
             if !monitor.isPaused { return .resumed }
             if let delay, .now > start + delay, !monitor.isPausedByOperator { return .timedOut }
@@ -127,23 +128,23 @@ struct IntakeDriver {
     private mutating func backOff(
         _ backoff: inout Backoff, after error: any Error, connection: SourceConnection
     ) async throws {
-        try connection.checkFence()
+        try await connection.checkFence()
         reportBlocking()
         monitor.markFailed(error)
         let end = ContinuousClock.now + backoff.next(jitter: .random(in: 0...1))
         while monitor.isPausedByOperator || .now < end {
             try await Task.sleep(for: Self.pollInterval)
-            try connection.checkFence()
+            try await connection.checkFence()
             if monitor.takeSkip() { return intake.proceed(after: .skipped) }
         }
     }
 
     private func waitForOperator(_ connection: SourceConnection) async throws {
-        try connection.checkFence()
+        try await connection.checkFence()
         while monitor.isPausedByOperator {
             try await serveRequests()
             try await Task.sleep(for: Self.pollInterval)
-            try connection.checkFence()
+            try await connection.checkFence()
         }
     }
 
@@ -153,7 +154,7 @@ struct IntakeDriver {
         var backoff = Backoff()
         while true {
             do { return try await work() } catch {
-                try connection.checkFence()
+                try await connection.checkFence()
                 monitor.markFailed(error)
             }
             try await Task.sleep(for: backoff.next(jitter: .random(in: 0...1)))

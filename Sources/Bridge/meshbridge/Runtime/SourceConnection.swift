@@ -3,40 +3,72 @@
 import MeshBridgeCore
 import Synchronization
 
+/// A source whose `open` takes a lock but no messages, so that reopening causes no redelivery.
+protocol RelockingSource: Source {}
+
 /// Keeps an open source alive while its runner works or waits.
 final class SourceConnection: Sendable {
     private static let keepAliveInterval = Duration.seconds(1)
+    /// After a longer silence the process may have been frozen, and its lock taken.
+    private static let trustInterval = Duration.seconds(3)
+
+    private struct State {
+        /// Why the held messages can no longer be acknowledged.
+        var loss: (any Error)?
+        var isClosed = false
+        var trustedUntil = ContinuousClock.now
+    }
 
     private let source: any Source
-    private let loss = Mutex<(any Error)?>(nil)
+    private let hasLock: Bool
+    private let state = Mutex(State())
 
-    init(_ source: any Source) { self.source = source }
+    init(_ source: any Source) {
+        self.source = source
+        hasLock = source is any RowSource || source is any RelockingSource
+    }
 
-    /// Throws the loss of the connection only after `work` has ended. Reconnecting earlier would
+    /// Throws the loss of the connection only after `work` has ended. Receiving earlier would
     /// make the broker redeliver, and RabbitMQ drops a message after 20 deliveries.
     func keepingAlive(_ work: () async throws -> Void) async throws {
+        state.withLock { $0.trustedUntil = .now + Self.trustInterval }
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { await self.keepAlive() }
             defer { group.cancelAll() }
             try await work()
         }
-        if let error = loss.withLock({ $0 }) { throw error }
+        if let error = state.withLock({ $0.loss }) { throw error }
     }
 
-    /// Throws if the work must stop. A row source loses its lock with its connection, and another
-    /// bridge may already be writing newer rows.
-    func checkFence() throws {
+    /// Waits while the source's lock is in doubt, and throws if it is lost: a standby may already
+    /// be writing newer values.
+    func checkFence() async throws {
         try Task.checkCancellation()
-        if let error = loss.withLock({ $0 }), source is any RowSource { throw error }
+        while hasLock {
+            let current = state.withLock { $0 }
+            if current.isClosed, let error = current.loss { throw error }
+            if .now < current.trustedUntil { return }
+            try await Task.sleep(for: .milliseconds(50))
+        }
     }
 
     private func keepAlive() async {
         while (try? await Task.sleep(for: Self.keepAliveInterval)) != nil {
             // The call gets its own task, so that the end of the work cannot interrupt it.
-            do { try await Task { try await source.keepAlive() }.value } catch {
-                loss.withLock { $0 = error }
+            do { try await Task { try await renew() }.value } catch {
+                state.withLock { ($0.loss, $0.isClosed) = (error, true) }
                 return await source.close()
             }
         }
+    }
+
+    private func renew() async throws {
+        do { try await source.keepAlive() } catch {
+            guard source is any RelockingSource else { throw error }
+            state.withLock { ($0.loss, $0.trustedUntil) = (error, .now) }
+            await source.close()
+            try await source.open()
+        }
+        state.withLock { $0.trustedUntil = .now + Self.trustInterval }
     }
 }
