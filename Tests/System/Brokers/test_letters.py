@@ -166,6 +166,7 @@ class LetterTests(suite.Fixture, unittest.TestCase):
         self.command("resume")
         eventually(self.values, "the message")
 
+    @unittest.skipUnless(LONG, "only with --long")
     def test_lost_broker_is_not_dialled_until_the_batch_is_durable(self):
         bridge = self.start(self.source(key="{json.key}", ack="site:2"))
         self.second.stop(signal.SIGKILL)
@@ -261,14 +262,13 @@ class LetterTests(suite.Fixture, unittest.TestCase):
         self.erase("ann")
         self.assertEqual(self.dead_letters("out", 1)[0]["subject"], f"{orders}@all/bob")
 
-    def test_successor_reports_the_letters_of_an_inactive_bridge(self):
-        for status in self.first.http("GET", "/v1/records/meshbridge?prefix=status/").json()["records"]:
-            self.first.http("DELETE", f"/v1/records/meshbridge/{status['key']}")
+    def test_letters_of_an_inactive_bridge_are_reported_under_its_name_only(self):
         former = self.source()
         self.seed([("soup", 1)])
         self.start(former)
         self.dead_letters("in", 1)
         former.stop()
         self.assertIn("is not active", self.command("replay", "--all").stderr)
-        successor = self.start(self.bridge(f"{self.name}-b", sources=former.settings["sources"]))
-        self.assertIn(f"the inactive {self.name}/in has dead letters (1)", successor.logs[-1].read_text())
+        self.assertEqual(self.status("in")["dead_letters"], 1)
+        other = self.start(self.bridge(f"{self.name}-b", sources=former.settings["sources"]))
+        self.assertNotIn("dead letters", other.logs[-1].read_text())

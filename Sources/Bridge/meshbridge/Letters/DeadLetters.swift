@@ -57,7 +57,6 @@ actor DeadLetters<Payload: Codable & Sendable> {
         (queue, nextReview) = ([], .now)
         let reading = monitor.reading
         if reading.condition.role == .standby {
-            monitor.setWarning("stranded_letters", nil)
             // An active process of the same name has the same letters, and looks after them.
             let name = reading.status.name
             if reading.site.contains(where: { $0.name == name && $0.secondary == true }) { return }
@@ -169,9 +168,6 @@ actor DeadLetters<Payload: Codable & Sendable> {
         try await refresh()
         try await applyErasures()
         try await store.removeHistories(except: index.records)
-        let stranded = monitor.reading.status.strandedLetters(
-            among: try await store.statuses(), nowMs: WallClock.milliseconds)
-        monitor.setWarning("stranded_letters", stranded)
         nextReview = .now + Self.reviewInterval
     }
 

@@ -123,13 +123,6 @@ struct LetterStore: Sendable {
         try await delete(Array(stored.subtracting(records.map { histories + $0.fingerprint })))
     }
 
-    /// The statuses of the site. `meshctl bridge status` reports the records that are invalid.
-    func statuses() async throws -> [ConnectorStatus] {
-        try await list(ConnectorKeys.statusPrefix).compactMap {
-            try? MeshJSON.decode(ConnectorStatus.self, from: $0.body)
-        }
-    }
-
     private func partKeys(of letter: DeadLetter) -> [String] {
         (0..<letter.parts).map { keys.payload(letter.id, part: $0) }
     }
