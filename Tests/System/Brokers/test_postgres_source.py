@@ -98,6 +98,10 @@ class PostgresSourceTests(suite.Fixture, unittest.TestCase):
         self.runner.stop(signal.SIGKILL)
         eventually(lambda: not self.slot("active"), "the release of the slot")
 
+    def set_parameter(self, name, value="DEFAULT"):
+        self.sql(f"ALTER SYSTEM SET {name} = {value}")
+        self.sql("SELECT pg_reload_conf()")
+
     def start_standby(self):
         standby = self.bridge(f"{self.name}-standby", sources={"in": self.source})
         standby.settings["name"] = self.name
@@ -247,12 +251,10 @@ class PostgresSourceTests(suite.Fixture, unittest.TestCase):
 
     def test_a_dropped_advanced_or_invalidated_slot_is_repaired(self):
         def invalidate():
-            self.sql("ALTER SYSTEM SET max_slot_wal_keep_size = 0")
-            self.sql("SELECT pg_reload_conf()")
+            self.set_parameter("max_slot_wal_keep_size", 0)
             while self.slot("wal_status") != "lost":
                 self.sql("SELECT pg_switch_wal(); CHECKPOINT")
-            self.sql("ALTER SYSTEM RESET max_slot_wal_keep_size")
-            self.sql("SELECT pg_reload_conf()")
+            self.set_parameter("max_slot_wal_keep_size")
 
         self.create(4)
         self.follow()
@@ -340,7 +342,7 @@ class PostgresSourceTests(suite.Fixture, unittest.TestCase):
         self.assert_mirrors()
         self.assertEqual(prices, sorted(prices))
 
-    def test_an_interrupted_snapshot_leaves_no_stale_row_and_blocks_no_migration(self):
+    def stall_snapshot(self):
         self.create(2100)
         self.configure(ack="site:2")
         with self.connect() as connection, connection.transaction():
@@ -349,6 +351,9 @@ class PostgresSourceTests(suite.Fixture, unittest.TestCase):
             eventually(lambda: "waits for open transactions" in self.log(), "the snapshot to wait")
             self.second.stop()  # The first batch then never becomes durable.
         eventually(lambda: self.first.http("GET", f"/v1/records/{self.name}/1").status == 200, "the first row")
+
+    def test_an_interrupted_snapshot_leaves_no_stale_row_and_blocks_no_migration(self):
+        self.stall_snapshot()
         self.sql("BEGIN; SET LOCAL lock_timeout = '30s'; LOCK items; COMMIT")
         self.kill()
         self.assertNotIn("complete\n", self.log())
@@ -399,6 +404,16 @@ class PostgresSourceTests(suite.Fixture, unittest.TestCase):
         self.runner.process.send_signal(signal.SIGCONT)
         eventually(lambda: "retrying" in self.log(), "the first bridge to notice")
         self.assert_mirrors()
+
+    def test_only_the_refused_rows_of_a_shared_request_become_letters(self):
+        self.create(50)
+        self.sql("UPDATE items SET cents = NULL WHERE id IN (1, 20, 21, 50); CLUSTER items USING items_pkey")
+        self.configure()
+        self.first.admin("PUT", f"/v1/schemas/{self.name}", {"properties": {"cents": {"type": "integer"}}})
+        self.runner.start()
+        self.await_snapshots(1)
+        self.assert_mirrors("SELECT * FROM items WHERE cents IS NOT NULL")
+        self.dead_letters("in", 4)
 
     def test_a_refused_row_is_a_dead_letter_that_cannot_undo_its_correction(self):
         self.create(2, ", long_notes text")
@@ -461,6 +476,76 @@ class PostgresSourceTests(suite.Fixture, unittest.TestCase):
         self.sql("UPDATE items SET id = 2")
         self.sql("ALTER TABLE items REPLICA IDENTITY FULL")
         self.assert_mirrors()
+
+    def test_a_generated_column_in_the_replica_identity_fails_no_update(self):
+        """PostgreSQL 18 refuses to update such a table once it is published."""
+        self.create(1, ", twice int GENERATED ALWAYS AS (2 * cents) STORED")
+        self.sql("ALTER TABLE items REPLICA IDENTITY FULL")
+        self.configure()
+        self.runner.start()
+        eventually(lambda: re.search("is complete|generated columns", self.log()), "a snapshot or the refusal")
+        self.sql("UPDATE items SET cents = 2")
+        self.sql("ALTER TABLE items REPLICA IDENTITY DEFAULT")
+        self.assert_mirrors("SELECT id, cents FROM items")
+
+    def test_the_source_refuses_to_be_a_synchronous_standby(self):
+        self.create()
+        self.follow()
+        self.addCleanup(self.set_parameter, "synchronous_standby_names")
+        self.set_parameter("synchronous_standby_names", "'*'")
+        self.assertIn("synchronous_standby_names", self.runner.check().stdout)
+        eventually(lambda: not self.slot("active"), "the end of the stream")
+
+    @unittest.skipUnless(suite.KILL_ROUNDS > 1, "needs --long")
+    def test_a_stalled_snapshot_does_not_hold_back_vacuum(self):
+        self.stall_snapshot()
+        eventually(lambda: not self.sql("TABLE pg_stat_replication"), "the end of the snapshot's transaction", 90)
+        self.start_meshd(self.second)
+        self.assert_mirrors()
+
+    def test_a_transaction_does_not_read_the_catalog_for_each_partition(self):
+        self.sql("CREATE TABLE items (id int PRIMARY KEY) PARTITION BY LIST (id)")
+        self.sql(";".join(f"CREATE TABLE part{n} PARTITION OF items FOR VALUES IN ({n})" for n in range(50)))
+        self.follow(url=self.server.socket_url + "&options=-clog_statement%3Dall")
+        self.sql("INSERT INTO items SELECT generate_series(0, 49)")
+        self.assert_mirrors()
+        self.assertLess(self.server.log.read_text().count("pg_publication_tables"), 50)
+
+    def test_a_wrong_password_and_a_read_only_token_lose_no_change(self):
+        self.create()
+        self.follow()
+        self.kill()
+        self.sql("UPDATE items SET cents = 1; DELETE FROM items WHERE id = 2")
+        mesh, reader = self.runner.settings["mesh"], f"{self.name}-reader.token"
+        del mesh["url"][1:]
+        self.first.ctl("token", "create", "--allow=*:r", "--allow=_mesh:r", "--allow=meshbridge:w", f"--out={reader}")
+        for section, name, error in (
+            (self.source, "password_file", "password authentication failed"),
+            (mesh, "token_file", "forbidden"),
+        ):
+            right, section[name] = section[name], reader
+            self.runner.start()
+            eventually(lambda error=error: error in self.log(), error)
+            self.kill()
+            section[name] = right
+        self.runner.start()
+        self.assert_mirrors()
+        self.assert_streamed()
+        self.dead_letters("in", 0)
+
+    @unittest.skipUnless(suite.KILL_ROUNDS > 1, "needs --long")
+    def test_a_stream_that_stays_unread_beyond_wal_sender_timeout_continues(self):
+        self.create()
+        self.follow(url=self.server.socket_url + "&options=-cwal_sender_timeout%3D8s")
+        self.await_confirmation("UPDATE items SET cents = 1")
+        self.first.ctl("bridge", "pause", f"{self.name}/in")
+        eventually(lambda: "paused" in self.log(), "the pause")
+        self.sql("UPDATE items SET cents = cents + 1;" * 3000)
+        eventually(lambda: not self.slot("active"), "the bridge to close the stream", 60)
+        self.assertNotIn("replication timeout", self.server.log.read_text())
+        self.first.ctl("bridge", "resume", f"{self.name}/in")
+        self.assert_mirrors()
+        self.assert_streamed()
 
     def test_the_example_of_the_manual(self):
         page = (suite.TARGET_PAGES / "PostgreSQLSource.md").read_text()

@@ -8,6 +8,7 @@ package struct SourceCatalog: Decodable, Sendable {
     let quotedPublication: String
     let walLevel: String
     let isReplica: Bool
+    let synchronousStandbys: String
     let slotsMax: Int
     let otherSlots: Int
     let mayReplicate: Bool

@@ -2,6 +2,8 @@
 
 /// Decides whether a source can follow its table without losing a change.
 package struct SourceRequirements {
+    private static let indexAdvice = "use REPLICA IDENTITY USING INDEX, without generated columns"
+
     private let catalog: SourceCatalog
     private let settings: PostgresSourceSettings
     private var problems: [UnmetRequirements.Problem] = []
@@ -42,6 +44,9 @@ package struct SourceRequirements {
     private mutating func checkServer() {
         require(!catalog.isReplica, "The server is a replica; connect to the primary")
         require(
+            !catalog.synchronousStandbys.contains("*"),
+            "Commits would wait for the bridge; replace * in synchronous_standby_names with names")
+        require(
             catalog.walLevel == "logical", "Enable logical decoding, and restart PostgreSQL",
             fix: "ALTER SYSTEM SET wal_level = logical")
         require(
@@ -77,9 +82,12 @@ package struct SourceRequirements {
             require(
                 partition.isLogged, "The WAL omits \(name)", fix: "ALTER TABLE \(name) SET LOGGED")
             let missing = mapping.identityFields.subtracting(partition.identity)
-            require(
-                missing.isEmpty, "The replica identity lacks \(list(missing))",
-                fix: "ALTER TABLE \(name) REPLICA IDENTITY FULL")
+            let problem = "The replica identity lacks \(list(missing))"
+            if table.barredFromIdentity.isEmpty {
+                require(missing.isEmpty, problem, fix: "ALTER TABLE \(name) REPLICA IDENTITY FULL")
+            } else {
+                require(missing.isEmpty, "\(problem); \(Self.indexAdvice)")
+            }
         }
     }
 
@@ -91,6 +99,15 @@ package struct SourceRequirements {
                 table.partitions.allSatisfy { $0.published.isSuperset(of: columns) },
                 "The publication \(name) omits rows, columns or operations, "
                     + "or sets publish_via_partition_root; use another")
+        }
+        // No printed statement repairs such an identity, so none may publish the table either.
+        let barred = table.barredFromIdentity
+        let isSafe = table.partitions.allSatisfy {
+            barred.isEmpty || !$0.identity.isEmpty && $0.identity.isDisjoint(with: barred)
+        }
+        guard isSafe else {
+            return require(
+                false, "Publishing the table would fail its updates; \(Self.indexAdvice)")
         }
         setup =
             catalog.ownsPublication == nil

@@ -41,6 +41,9 @@ package struct SourceTable: Decodable, Sendable {
     let hidesRows: Bool
     /// All but the generated columns, which the WAL omits.
     let columns: [Column]
+    /// The generated columns, from PostgreSQL 18 on. It fails every update of a published table
+    /// that has one of them in its replica identity.
+    let barredFromIdentity: Set<String>
     let partitions: [Partition]
     /// The indexes that are checked after every row, and so hold at each point of the stream.
     let uniqueIndexes: [UniqueIndex]

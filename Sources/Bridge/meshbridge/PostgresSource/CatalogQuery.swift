@@ -48,6 +48,7 @@ enum CatalogQuery {
           'quotedDatabase', quote_ident(current_database()),
           'quotedPublication', quote_ident($3::text),
           'walLevel', current_setting('wal_level'), 'isReplica', pg_is_in_recovery(),
+          'synchronousStandbys', current_setting('synchronous_standby_names'),
           'slotsMax', current_setting('max_replication_slots')::int,
           'otherSlots', (SELECT count(*) FROM pg_replication_slots WHERE slot_name <> $4::text),
           'mayReplicate', EXISTS (
@@ -69,6 +70,9 @@ enum CatalogQuery {
           'isInPublication', EXISTS (TABLE published) OR EXISTS (TABLE membership),
           'version', concat_ws(
             ' ', oid, (SELECT altered FROM publication), ARRAY(TABLE membership ORDER BY 1)),
+          'barredFromIdentity', ARRAY(
+            SELECT DISTINCT attname FROM attributes
+            WHERE attgenerated <> '' AND current_setting('server_version_num')::int >= 180000),
           'uniqueIndexes', ARRAY(
             SELECT json_build_object(
               'columns', names, 'isPrimary', indisprimary, 'isPartial', partial)

@@ -11,6 +11,8 @@ final class ChangeStream {
     private var batch = RowBatch()
     private var transaction: UInt32 = 0
     private var isTransactionVisible = true
+    /// One look at the catalog covers all relations of a transaction.
+    private var isCatalogChecked = false
 
     let mapper: RowMapper
     var cursor: ReplicationCursor
@@ -66,12 +68,13 @@ final class ChangeStream {
             if wantsReply { isReplyWanted = true }
         case .begin(let commit, let time, let transaction):
             try cursor.begin(commit: commit, time: time)
-            (self.transaction, isTransactionVisible) = (transaction, false)
+            (self.transaction, isTransactionVisible, isCatalogChecked) = (transaction, false, false)
         case .commit(let end): try cursor.commit(end: end)
         case .relation(let relation):
             // The relation may have new columns, or be a new partition.
             try awaitVisibility()
-            try database.requireUnchanged(mapper)
+            if !isCatalogChecked { try database.requireUnchanged(mapper) }
+            isCatalogChecked = true
             guard mapper.table.contains(relation: relation.id) else { return }
             layouts[relation.id] = try mapper.layout(of: relation)
         case .change(let change):

@@ -26,10 +26,30 @@ struct MirrorState: Sendable {
         }
     }
 
-    func replace(_ expected: ReplicationCheckpoint, with next: ReplicationCheckpoint) async throws {
-        var write = try BatchWrite.put(key, json: next)
-        write.ifMatch = try await require(expected)
-        try await mesh.write([write], ack: ack)
+    /// Returns the new ETag. With the right `etag` of `expected`, it needs only one request.
+    func replace(_ expected: ReplicationCheckpoint, etag: String?, with next: ReplicationCheckpoint)
+        async throws -> String?
+    {
+        do {
+            if let etag { return try await put(next, ifMatch: etag) }
+        } catch let problem as Problem where problem.isConflict {
+            // An ETag can change without its value, and a repeated request meets its own write.
+        }
+        return try await put(next, ifMatch: require(oneOf: [expected, next]))
+    }
+
+    private func put(_ checkpoint: ReplicationCheckpoint, ifMatch: String?) async throws -> String?
+    {
+        var write = try BatchWrite.put(key, json: checkpoint)
+        write.ifMatch = ifMatch
+        var options = NodeClient.WriteOptions()
+        (options.ack, options.wait) = (ack ?? "local", MeshSession.ackWait)
+        let batch = BatchRequest(namespace: mesh.namespace, writes: [write])
+        let result = try await mesh.site.ask { [options] in
+            try await $0.batch(batch, options: options)
+        }
+        try result.requireDurable()
+        return result.etags.first
     }
 
     /// Returns the checkpoint's ETag.
@@ -37,10 +57,10 @@ struct MirrorState: Sendable {
     /// The mesh has another checkpoint if a server lacks recent writes, or if two bridges were
     /// writing. This then resets it, so that the active bridge takes a snapshot, and throws.
     @discardableResult
-    func require(_ expected: ReplicationCheckpoint) async throws -> String? {
+    func require(oneOf expected: [ReplicationCheckpoint]) async throws -> String? {
         let (found, etag) = try await load()
-        if found == expected { return etag }
-        _ = try await reset(namespaces: found.namespaces.union(expected.namespaces))
+        if expected.contains(found) { return etag }
+        _ = try await reset(namespaces: found.namespaces.union(expected.flatMap(\.namespaces)))
         throw Conflict()
     }
 

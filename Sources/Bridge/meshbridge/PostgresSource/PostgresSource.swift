@@ -17,8 +17,9 @@ actor PostgresSource: RowSource {
     private static let inspectionInterval = Duration.seconds(2)
     /// While only other tables change, the checkpoint is stored after this time or this much WAL.
     private static let idleLimit = (time: Duration.seconds(15), bytes: LSN(1) << 20)
-    /// An unread stream is closed after this time, because it would delay a shutdown of PostgreSQL.
-    private static let unreadTimeMax = Duration.seconds(20)
+    /// An unread stream delays a shutdown of PostgreSQL, and an unread snapshot holds back `VACUUM`
+    /// in the whole database, so they are closed after these times.
+    private static let unreadLimit = (stream: Duration.seconds(20), snapshot: Duration.seconds(60))
 
     private let executor = BlockingExecutor("postgres-source")
     nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
@@ -32,10 +33,12 @@ actor PostgresSource: RowSource {
     private var current: SourceDatabase?
     private var phase = Phase.disconnected
     private var checkpoint = ReplicationCheckpoint()
+    private var etag: String?
     /// The position after the batch that the runner holds.
     private var unacknowledged: ReplicationCheckpoint.Position?
-    /// Whether the runner may have written since the checkpoint was last compared with the mesh.
-    private var hasUnsettledBatch = false
+    /// The checkpoints that would show that no other bridge took over while the runner wrote the
+    /// last batch. It is empty once that is known.
+    private var unsettled: [ReplicationCheckpoint] = []
     private var lastStored = ContinuousClock.now
     private var lastInspected = ContinuousClock.now
     private var lastRead = ContinuousClock.now
@@ -79,14 +82,14 @@ actor PostgresSource: RowSource {
         current = try SourceDatabase(settings, names: names, mapping: source.mapping)
         try reportRetainedWAL()
         try database.lock()
-        checkpoint = try await state.load().checkpoint
+        (checkpoint, etag) = try await state.load()
     }
 
     func close() { (phase, current, unacknowledged) = (.disconnected, nil, nil) }
 
     func receive() async throws -> Received {
         let received = try await nextBatch()
-        (lastRead, hasUnsettledBatch) = (.now, !received.messages.isEmpty)
+        (lastRead, unsettled) = (.now, received.messages.isEmpty ? [] : [checkpoint])
         return received
     }
 
@@ -114,18 +117,20 @@ actor PostgresSource: RowSource {
     }
 
     func acknowledge() async throws {
-        try await settleBatch()
-        if let position = unacknowledged.take() { try await store(position) }
+        try await settleBatch(storing: unacknowledged.take())
         if case .stream(let stream) = phase { try stream.confirm(checkpoint.position) }
     }
 
     func keepAlive() async throws {
         try reportRetainedWAL()
-        let isStalled = .now - lastRead > Self.unreadTimeMax
+        let unread = ContinuousClock.now - lastRead
         switch phase {
-        case .disconnected: break
-        case .snapshot(let snapshot): if try snapshot.blocksOthers() { phase = .disconnected }
-        case .stream where isStalled: phase = .disconnected
+        case .snapshot(let snapshot) where snapshot.isReading:
+            guard try unread > Self.unreadLimit.snapshot || snapshot.blocksOthers() else { return }
+            Log.info(source.name, "the snapshot has stalled or blocks a statement; it will restart")
+            phase = .disconnected
+        case .disconnected, .snapshot: break
+        case .stream where unread > Self.unreadLimit.stream: phase = .disconnected
         case .stream(let stream): try stream.confirm(checkpoint.position)
         }
     }
@@ -149,7 +154,7 @@ actor PostgresSource: RowSource {
     }
 
     private func beginSnapshot() async throws {
-        phase = .disconnected
+        (phase, etag) = (.disconnected, nil)
         checkpoint = try await state.reset(
             namespaces: checkpoint.namespaces.union([source.mapping.namespacePattern]))
         let inventory = try RecordInventory(
@@ -165,25 +170,31 @@ actor PostgresSource: RowSource {
     private func store(_ position: ReplicationCheckpoint.Position) async throws {
         let next = ReplicationCheckpoint(
             namespaces: [source.mapping.namespacePattern], position: position)
-        try await state.replace(checkpoint, with: next)
+        if !unsettled.isEmpty { unsettled.append(next) }
+        etag = try await state.replace(checkpoint, etag: etag, with: next)
         (checkpoint, lastStored) = (next, .now)
     }
 
     /// Causes a snapshot if a standby took over before the last batch was written.
-    private func settleBatch() async throws {
-        guard hasUnsettledBatch else { return }
-        do { try await state.require(checkpoint) } catch let conflict as MirrorState.Conflict {
-            hasUnsettledBatch = false
+    private func settleBatch(storing position: ReplicationCheckpoint.Position? = nil) async throws {
+        do {
+            if let position {
+                try await store(position)
+            } else if !unsettled.isEmpty {
+                try await state.require(oneOf: unsettled)
+            }
+        } catch let conflict as MirrorState.Conflict {
+            unsettled = []
             throw conflict
         }
-        hasUnsettledBatch = false
+        unsettled = []
     }
 
     /// Looks for the changes that the stream does not announce.
     private func inspect() async throws {
         defer { lastInspected = .now }
         try await keepAlive()
-        try await state.require(checkpoint)
+        try await state.require(oneOf: [checkpoint])
         if case .stream(let stream) = phase { try database.requireUnchanged(stream.mapper) }
     }
 

@@ -36,6 +36,8 @@ final class TableSnapshot {
         self.connection = connection
     }
 
+    var isReading: Bool { connection != nil }
+
     /// Whether a statement such as `ALTER TABLE` waits for the snapshot.
     func blocksOthers() throws -> Bool {
         try connection.map { try database.isBlocked(by: $0.processID) } ?? false
