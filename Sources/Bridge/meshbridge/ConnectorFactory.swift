@@ -28,7 +28,7 @@ func makeSource(
     _ settings: SourceSettings, identity: BridgeIdentity, mesh: MeshSession?, monitor: Monitor?
 ) -> any Source {
     let client = identity.clientName(of: settings.name)
-    let record = SessionRecord(mesh: mesh, bridge: identity.bridge, connector: settings.name)
+    let record = SessionRecord(mesh: mesh, monitor: monitor)
     return switch settings.target {
     case .postgres(let target):
         PostgresSource(target, source: settings, identity: identity, mesh: mesh, monitor: monitor)

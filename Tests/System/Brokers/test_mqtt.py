@@ -185,6 +185,7 @@ class MQTTTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, unitt
         bridge.start()
         self.assert_becomes(lambda: self.logged_keys(orders), ["written", "queued"])
         self.assert_becomes(self.state, {"written": 1})
+        self.first.ctl("bridge", "pause", f"{self.name}/in")
         bridge.stop()
         for connector in ("in", "out"):
             self.assertIn(f"as {self.name}-{connector} (p2,", self.server.log.read_text())
@@ -192,6 +193,19 @@ class MQTTTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, unitt
         self.end_session(f"{self.name}-in")
         bridge.start()
         self.assertIn("lost the session", str(eventually(lambda: self.status("in").get("gap"), "the gap")))
+
+    def test_source_that_returns_after_its_removal_reports_no_gap(self):
+        orders = self.namespace(self.name, "log")
+        bridge = self.start_source(orders)
+        bridge.file.write_text(json.dumps(bridge.settings | {"sources": {}, "sinks": {"out": self.sink(orders)}}))
+        bridge.process.send_signal(signal.SIGHUP)
+        eventually(lambda: "retired" in bridge.logs[-1].read_text(), "the removal")
+        bridge.stop()
+        self.end_session(f"{self.name}-in")
+        bridge.start()
+        bridge.wait_for("running", "in")
+        bridge.stop()
+        self.assertIsNone(self.status("in").get("gap"))
 
     def test_limits_of_a_managed_broker(self):
         orders, keys = self.namespace(self.name, "log"), faults.numbered(20)

@@ -2,6 +2,7 @@
 """The NATS JetStream sink and source, with nats-py."""
 
 import asyncio
+import base64
 import contextlib
 import json
 import logging
@@ -26,10 +27,12 @@ class ConfiguredServer(NatsServer):
     def __init__(self, sandbox, name, configuration):
         super().__init__(sandbox, name=name)
         self.file, self.url = self.folder / "nats.conf", f"nats://127.0.0.1:{self.port}"
+        # A reload turns JetStream off unless the file enables it.
+        configuration["jetstream"] = {"store_dir": str(self.folder)}
         self.file.write_text(json.dumps(configuration, indent=1) + "\n")
 
     def command(self):
-        return [*super().command(), "-c", self.file]
+        return [super().command()[0], "-a", "127.0.0.1", "-p", str(self.port), "-c", self.file]
 
 
 class NatsTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, suite.ExactlyOnceSuite, unittest.TestCase):
@@ -237,6 +240,58 @@ class NatsTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, suite
         self.restart_target()
         self.assertEqual(self.stored_changes(), [(other, key, "old"), (erased, key, "new")])
 
+    def test_erasures_delete_from_a_subject_without_the_key(self):
+        orders, keys = self.namespace(self.name, "log"), faults.numbered(150)
+        sink = self.sink(orders) | {"subject": f"{self.name}.{{namespace}}.{{site}}"}
+        bridge = self.bridge(sinks={"out": sink})
+        self.append(orders, [key for kept in keys for key in (f"erased/{kept}", kept)])
+        bridge.start()
+        self.assert_becomes(lambda: bridge.metric("events_total", "out"), 300)
+        bridge.stop()
+        self.publish(b"{}")
+        self.first.ctl("erase", orders, "--prefix", "erased/", "--yes", f"--keys={self.mesh.keys}")
+        self.erase(orders, keys.pop())
+        self.append(orders, ["erased/later"])
+        bridge.start()
+        self.first.ctl("erasures", "--wait=50")
+        self.assertNotIn("order/0149", self.retained_keys())
+        self.assert_becomes(lambda: [key for _, key, _ in self.stored_changes()], [*keys, "erased/later"])
+
+    def test_permissions_of_release_0_2_deliver_and_an_erasure_waits_for_its_own(self):
+        orders = self.namespace(self.name, "log")
+        allowed = [f"$JS.API.STREAM.{name}.*" for name in ("INFO", "CREATE", "MSG.GET", "PURGE")]
+        permissions = {"publish": [*allowed, "holdfast.>", "_meshbridge.>"], "subscribe": "_INBOX.*.*"}
+        users = [{"user": name, "password": PASSWORD} for name in ("old", "all")]
+        users[0]["permissions"] = permissions
+        server = self.start_server("old", accounts={"A": {"jetstream": "enabled", "users": users}}, no_auth_user="all")
+        sink = {"type": "nats", "url": server.url, "stream": "S", "namespaces": orders, "username": "old"}
+        sink |= {"password_file": str(self.tls.password_file), "subject": "holdfast.{key}"}
+        bridge = self.bridge(sinks={"out": sink})
+        self.assertEqual(bridge.check().returncode, 0)
+
+        def is_stored(key):
+            request = json.dumps({"seq": 1, "next_by_subj": f"holdfast.{key}"}).encode()
+            reply = self.plain_client(server).request("$JS.API.STREAM.MSG.GET.S", request)
+            return b"entry.appended" in base64.b64decode(reply.get("message", {}).get("data", ""))
+
+        self.append(orders, ["erased"])
+        bridge.start()
+        eventually(lambda: is_stored("erased"), "the entry")
+        if suite.KILL_ROUNDS > 1:  # The forbidden ping of the previous process times out.
+            bridge.stop()
+            bridge.start()
+        self.erase(orders, "erased")
+        self.assertIn("MSG.DELETE", self.dead_letters("out", 1)[0]["reason"])
+        self.append(orders, ["later"])
+        eventually(lambda: is_stored("later"), "the later entry")
+        self.assertEqual(self.first.ctl("erasures", check=False).returncode, 2)
+        server.file.write_text(server.file.read_text().replace("MSG.GET", "MSG.*"))
+        server.process.send_signal(signal.SIGHUP)
+        eventually(lambda: "Reloaded server" in server.log.read_text(), "the new permission")
+        self.first.ctl("bridge", "replay", f"{self.name}/out", "--all")
+        self.first.ctl("erasures", "--wait=30")
+        self.assertFalse(is_stored("erased"))
+
     def test_standby_takes_over_from_a_killed_or_frozen_bridge(self):
         orders, keys = self.namespace(self.name, "log"), faults.numbered(20)
         self.add_stream(duplicate_window=0.1)
@@ -269,6 +324,7 @@ class NatsTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, suite
         bridge.start()
         self.wait_for_gap("up to 4 messages")
         self.assert_becomes(lambda: self.logged_keys(orders), keys[2:5] + keys[9:])
+        self.first.ctl("bridge", "pause", f"{self.name}/in")
         bridge.stop()
         self.recreate(None)
         bridge.start()

@@ -23,8 +23,15 @@ package struct PublishedErasure: Sendable {
     }
 
     /// False for the notice of an erasure, which a consumer may not have read yet.
-    package func covers(_ body: [UInt8]) -> Bool {
-        guard let attributes = Self.attributes(of: body), attributes.scalar("source") == source,
+    package func covers(_ body: [UInt8]) -> Bool { Self.any(of: [self], covers: body) }
+
+    package static func any(of erasures: [Self], covers body: [UInt8]) -> Bool {
+        guard let attributes = attributes(of: body) else { return false }
+        return erasures.contains { $0.covers(attributes: attributes) }
+    }
+
+    private func covers(attributes: JSONObject) -> Bool {
+        guard attributes.scalar("source") == source,
             attributes.scalar("type") != CloudEventType.erased.rawValue,
             let key = attributes.scalar("subject")
         else { return false }

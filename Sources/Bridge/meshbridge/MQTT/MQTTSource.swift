@@ -53,6 +53,8 @@ actor MQTTSource: Source {
                 "MQTT: the broker has lost the session \(client.id), "
                 + "and with it any messages that the source had not received"
         }
+        try await record.reportLoss(gap)
+        gap = nil
         let granted = connection.limits.sessionExpirySeconds ?? .max
         let warning =
             "MQTT: the broker keeps messages for only \(granted) seconds without the bridge; "
@@ -95,7 +97,6 @@ actor MQTTSource: Source {
             }
         }
         if received.messages.isEmpty, !unacknowledged.isEmpty { try acknowledge() }
-        received.gap = gap.take()
         return received
     }
 

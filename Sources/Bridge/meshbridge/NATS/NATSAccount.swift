@@ -28,7 +28,7 @@ struct NATSAccount: Decodable {
             do { try stream.connection.probe("$JS.API.INFO") } catch is NATSConnection.Denial {
                 continue
             }
-            let account: Self = try stream.connection.request("INFO", [String: Int]())
+            let account: Self = try stream.connection.request("INFO", each: [[String: Int]()])[0]
             let tier = account.tiers?["R\(blueprint.replicas)"] ?? account
             let needsLimit = tier.limits?.max_bytes_required == true
             guard let size = blueprint.bytesMax ?? (needsLimit ? blueprint.fallbackBytesMax : 0)

@@ -16,6 +16,7 @@ final class NATSConnection {
     struct Denial: Error, CustomStringConvertible { let description: String }
 
     static let timeoutMs: Int64 = 10_000
+    private static let pingSuffix = ".holder.ping"
 
     private(set) var handle: OpaquePointer?
     private(set) var jetStream: OpaquePointer?
@@ -92,10 +93,12 @@ final class NATSConnection {
     }
 
     /// Throws if the server has denied a publication or subscription that contains `subject`.
+    /// Pings are optional, so their denial explains no failure.
     func requirePermitted(_ subject: String = "") throws(Denial) {
         var text: UnsafePointer<CChar>?
         guard natsConnection_GetLastError(handle, &text) == NATS_NOT_PERMITTED,
-            let reason = String(nullable: text), subject.isEmpty || reason.contains(subject)
+            let reason = String(nullable: text), subject.isEmpty || reason.contains(subject),
+            !reason.contains(Self.pingSuffix)
         else { return }
         throw Denial(description: "NATS: \(reason)")
     }
@@ -109,20 +112,24 @@ final class NATSConnection {
         try requirePermitted(subject)
     }
 
-    /// Calls the JetStream API where libnats has no function.
-    func request<Value: Decodable>(_ operation: String, _ body: some Encodable) throws -> Value {
-        let text = String(decoding: try JSONEncoder().encode(body), as: UTF8.self)
-        var reply: OpaquePointer?
-        defer { natsMsg_Destroy(reply) }
-        try Self.check(
-            natsConnection_RequestString(
-                &reply, handle, "$JS.API." + operation, text, Self.timeoutMs))
-        return try JSONDecoder().decode(Value.self, from: Data(natsBody(of: reply)))
+    /// Calls the JetStream API once for each body, where libnats has no function.
+    func request<Value: Decodable>(_ operation: String, each bodies: [some Encodable]) throws
+        -> [Value]
+    {
+        let (encoder, decoder) = (JSONEncoder(), JSONDecoder())
+        for (index, body) in bodies.enumerated() {
+            let request = Publication(
+                subject: "$JS.API." + operation, headers: [], body: Array(try encoder.encode(body)))
+            try Self.check(send(request, reply: "\(inbox).\(index)"))
+        }
+        return try collect(Array(repeating: nil, count: bodies.count)) {
+            try decoder.decode(Value.self, from: Data($0))
+        }
     }
 
     /// Returns a subject on which a thread of libnats responds for as long as the connection lives.
     func servePings() throws -> String {
-        let subject = inbox + ".holder.ping"
+        let subject = inbox + Self.pingSuffix
         let respond: natsMsgHandler = { connection, _, message, _ in
             if let reply = natsMsg_GetReply(message) {
                 natsConnection_Publish(connection, reply, nil, 0)
@@ -135,7 +142,7 @@ final class NATSConnection {
 
     /// Whether another connection responds on the subject from its `servePings`.
     func ping(_ subject: String, timeoutMs: Int64) throws -> Bool {
-        guard subject.hasPrefix("_INBOX."), subject.hasSuffix(".holder.ping") else { return false }
+        guard subject.hasPrefix("_INBOX."), subject.hasSuffix(Self.pingSuffix) else { return false }
         var reply: OpaquePointer?
         defer { natsMsg_Destroy(reply) }
         let status = natsConnection_Request(&reply, handle, subject, nil, 0, timeoutMs)
@@ -155,6 +162,14 @@ final class NATSConnection {
             if status != NATS_MAX_PAYLOAD { try Self.check(status) }
             outcomes.append(status == NATS_OK ? nil : tooLarge)
         }
+        return try collect(outcomes) { StreamResponse($0) }
+    }
+
+    /// Fills the gaps in `known` with the replies that have their index and that `parse` accepts.
+    private func collect<Value>(
+        _ known: [Value?], parse: (UnsafeRawBufferPointer) throws -> Value?
+    ) throws -> [Value] {
+        var outcomes = known
         var missing = outcomes.count { $0 == nil }
         while missing > 0 {
             var reply: OpaquePointer?
@@ -167,7 +182,7 @@ final class NATSConnection {
             let subject = String(cString: natsMsg_GetSubject(reply))
             guard let index = Int(Substring(subject.utf8.dropFirst(inbox.utf8.count + 1))),
                 outcomes.indices.contains(index), outcomes[index] == nil,
-                let response = StreamResponse(natsBody(of: reply))
+                let response = try parse(natsBody(of: reply))
             else { continue }
             outcomes[index] = response
             missing -= 1

@@ -5,7 +5,7 @@ import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
 
-/// Deletes the messages of erased records from a stream whose subjects contain the key.
+/// Deletes the messages of erased records from a stream.
 ///
 /// It tests each message instead of purging the subject, which can also hold later values and the
 /// records of other scopes.
@@ -32,56 +32,77 @@ struct NATSEraser {
 
     let stream: NATSStream
     let route: Route
-    let erasure: PublishedErasure
+    /// At least one. They have the same scope and filter, and share one pass over the stream.
+    let erasures: [PublishedErasure]
+
+    private var event: FeedEvent { erasures[0].event }
 
     func run() throws -> DeliveryOutcome {
         do {
-            let first = try page(at: 0)
-            // A deletion shifts the later subjects, so those come first.
-            let offsets = stride(from: first.count, to: first.total, by: max(1, first.count))
-            for offset in offsets.reversed() {
-                for subject in try page(at: offset).erased { try erase(subject) }
-            }
-            for subject in first.erased { try erase(subject) }
+            try stream.probe("STREAM.MSG.GET")
+            let last = try stream.requireState().last
+            try forEachSubject { try erase($0, through: last) }
             return .confirmed
         } catch let denial as NATSConnection.Denial { return .refused(denial.description) }
     }
 
+    private func forEachSubject(_ visit: (String) throws -> Void) throws {
+        guard route.template.variables.contains(.key) else {
+            return try visit(route.destination(of: event))
+        }
+        let first = try page(at: 0)
+        // A deletion shifts the later subjects, so those come first.
+        let offsets = stride(from: first.count, to: first.total, by: max(1, first.count))
+        for offset in offsets.reversed() { try page(at: offset).erased.forEach(visit) }
+        try first.erased.forEach(visit)
+    }
+
     private func page(at offset: Int) throws -> (erased: [String], count: Int, total: Int) {
-        let filter = route.filter(for: erasure.event)
-        let response = try call("INFO", Request(subjects_filter: filter, offset: offset))
+        let request = Request(subjects_filter: route.filter(for: event), offset: offset)
+        let response = try call("INFO", [request])[0]
         let subjects = response.state?.subjects ?? [:]
-        let erased = subjects.keys.filter {
-            route.key(in: $0, scopeOf: erasure.event).map(erasure.matches) == true
+        let erased = subjects.keys.filter { subject in
+            guard let key = route.key(in: subject, scopeOf: event) else { return false }
+            return erasures.contains { $0.matches(key) }
         }
         return (erased, subjects.count, response.total ?? 0)
     }
 
-    private func erase(_ subject: String) throws {
-        var next: UInt64 = 1
-        while let message = try call("MSG.GET", Request(seq: next, next_by_subj: subject)).message,
-            (next ..< .max).contains(message.seq)
-        {
+    private func erase(_ subject: String, through last: UInt64) throws {
+        var scan = SubjectScan(through: last)
+        while !scan.starts.isEmpty {
             try Task.checkCancellation()
-            next = message.seq + 1
-            guard erasure.covers(Array(message.data ?? Data())) else { continue }
-            try stream.probe("STREAM.MSG.DELETE")
-            do { _ = try call("MSG.DELETE", Request(seq: message.seq)) } catch {
-                // A consumer or a limit may have removed it meanwhile.
-                if try stream.entry(message.seq) != nil { throw error }
+            let requests = scan.starts.map { Request(seq: $0, next_by_subj: subject) }
+            let messages = try call("MSG.GET", requests).map(\.message)
+            let visits = scan.advance(found: messages.map { $0?.seq })
+            for case (let message?, true) in zip(messages, visits)
+            where PublishedErasure.any(of: erasures, covers: Array(message.data ?? Data())) {
+                try delete(message.seq)
             }
         }
     }
 
-    private func call(_ operation: String, _ request: Request) throws -> Response {
-        let response: Response = try stream.connection.request(
-            "STREAM.\(operation).\(stream.name)", request)
-        guard let error = response.error else { return response }
-        let reason = "NATS: cannot erase from \(stream.name): \(error.description ?? "error")"
-        switch jsErrCode(rawValue: error.err_code ?? 0) {
-        case JSNoMessageFoundErr: return response
-        case JSStreamMsgDeleteFailed: throw NATSConnection.Denial(description: reason)
-        default: throw BridgeError(reason)
+    private func delete(_ sequence: UInt64) throws {
+        try stream.probe("STREAM.MSG.DELETE")
+        do {
+            _ = try call("MSG.DELETE", [Request(seq: sequence)])
+        } catch let error as NATSConnection.Denial {
+            // A consumer or a limit may have removed it meanwhile.
+            if try stream.entry(sequence) != nil { throw error }
         }
+    }
+
+    private func call(_ operation: String, _ requests: [Request]) throws -> [Response] {
+        let responses: [Response] = try stream.connection.request(
+            "STREAM.\(operation).\(stream.name)", each: requests)
+        for error in responses.compactMap(\.error) {
+            let reason = "NATS: cannot erase from \(stream.name): \(error.description ?? "error")"
+            switch jsErrCode(rawValue: error.err_code ?? 0) {
+            case JSNoMessageFoundErr, JSSequenceNotFoundErr: continue
+            case JSStreamMsgDeleteFailed: throw NATSConnection.Denial(description: reason)
+            default: throw BridgeError(reason)
+            }
+        }
+        return responses
     }
 }

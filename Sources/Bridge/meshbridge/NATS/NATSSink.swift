@@ -50,8 +50,12 @@ actor NATSSink: CheckpointingSink {
         return .init(subject: pattern, bytesMax: settings.bytesMax)
     }
 
+    private func connect() throws -> NATSStream {
+        NATSStream(connection: try NATSConnection(settings), name: settings.stream)
+    }
+
     func check() throws {
-        let events = NATSStream(connection: try NATSConnection(settings), name: settings.stream)
+        let events = try connect()
         let journal = NATSJournal.stream(beside: events, owner: owner)
         try events.probe("STREAM.INFO", "STREAM.MSG.GET")
         let replicas = try events.state()?.replicas ?? 1
@@ -63,7 +67,7 @@ actor NATSSink: CheckpointingSink {
     }
 
     func open() throws {
-        let stream = NATSStream(connection: try NATSConnection(settings), name: settings.stream)
+        let stream = try connect()
         let journal = try NATSJournal(
             NATSJournal.stream(beside: stream, owner: owner),
             replicas: stream.ensure(blueprint).replicas)
@@ -110,20 +114,37 @@ actor NATSSink: CheckpointingSink {
 
     func send(_ deliveries: [Delivery], report: inout SendReport) throws {
         let (stream, window) = (try stream.orClosed(), ordering.window)
-        try journal?.requireHeld()
         if uncommitted.ids.isEmpty { try requireSameStream() }
         // A limit that is new since the runner chose the deliveries requires sending them singly.
         let countMax = ordering.window == window ? ordering.countMax : 1
+        var erasures: [Int: PublishedErasure] = [:]
         for run in deliveries.runsBetweenErasures(countMax: countMax) {
+            let first = run[run.startIndex]
+            if first.event.type != .erasure {
+                try erase(exchange(&erasures, with: [:]), report: &report)
+            }
+            try journal?.requireHeld()
             try publish(run, to: stream, report: &report)
-            guard report.outcomes[run.indices].allSatisfy({ $0 == .confirmed }) else { return }
-            guard subject.template.variables.contains(.key),
-                let erasure = PublishedErasure(run[run.startIndex], encoder: encoder)
-            else { continue }
-            // The erasure stays unconfirmed if the deletion throws.
-            report.outcomes[run.startIndex] = nil
-            report.outcomes[run.startIndex] =
-                try NATSEraser(stream: stream, route: subject, erasure: erasure).run()
+            guard report.outcomes[run.indices].allSatisfy({ $0 == .confirmed }) else { break }
+            if let erasure = PublishedErasure(first, encoder: encoder) {
+                (erasures[run.startIndex], report.outcomes[run.startIndex]) = (erasure, nil)
+            }
+        }
+        try erase(erasures, report: &report)
+    }
+
+    /// - Parameter erasures: the key is an index into the report.
+    private func erase(_ erasures: [Int: PublishedErasure], report: inout SendReport) throws {
+        let groups = Dictionary(grouping: erasures) {
+            [$0.value.event.scope, subject.filter(for: $0.value.event)]
+        }
+        guard !groups.isEmpty else { return }
+        // A connection remembers a denial even after the permission is granted.
+        let stream = try connect()
+        for group in groups.values {
+            let eraser = NATSEraser(stream: stream, route: subject, erasures: group.map(\.value))
+            let outcome = try eraser.run()
+            for (index, _) in group { report.outcomes[index] = outcome }
         }
     }
 

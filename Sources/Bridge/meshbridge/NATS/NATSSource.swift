@@ -93,6 +93,8 @@ actor NATSSource: Source {
         if isKnown, previous != session, !state.hasDelivered {
             gap = "NATS: the stream \(settings.stream) was replaced; any unread messages are lost"
         }
+        try await record.reportLoss(gap)
+        gap = nil
         if previous != session { try await record.save(session) }
         return state
     }
