@@ -35,16 +35,14 @@ package enum SettingsText {
     }
 
     /// Why a scalar is probably not what its author meant, worded to follow the setting's name.
-    package static func flaw(
-        of scalar: YAMLNode.Scalar, allowsNoBreakSpace: Bool = false
-    ) -> String? {
+    package static func flaw(of scalar: YAMLNode.Scalar) -> String? {
         if let tag = scalar.tag, !tag.hasPrefix("tag:yaml.org,") {
             return "has the unknown tag '\(tag)'; put the value in quotes"
         }
         if scalar.string.unicodeScalars.contains("\u{fffd}") {
             return "is not valid UTF-8; save the file as UTF-8"
         }
-        if !allowsNoBreakSpace, scalar.string.unicodeScalars.contains("\u{a0}") {
+        if scalar.string.unicodeScalars.contains("\u{a0}") {
             return "contains a no-break space; replace it with a space"
         }
         return nil

@@ -111,6 +111,8 @@ class CheckTests(WebhookFixture, unittest.TestCase):
         text += "    url: mqtt://127.0.0.1:1\n    topic: a\n    namespaces: a\n    echo: False\n"
         for content, complaint in [
             (text.encode("utf-16"), "^$"),
+            # Release 0.2.0 accepted these.
+            *((f"{text}    prefix: {value}\n".encode(), "^$") for value in ("!x a", "a\xa0b", "\xa0", "a\ufffd")),
             (("# caf\xe9\n" + text.replace("False", "yes")).encode("latin-1"), "^$"),
             (text.replace("topic: a", "topic: caf\xe9").encode("latin-1"), "line 8: .* save the file as UTF-8"),
             (text.replace("  url: h", "\turl: h").encode(), "line 3: .* indent with spaces"),

@@ -20,12 +20,15 @@ package struct BridgeSettings: Sendable {
     package init(file bytes: [UInt8], path: String) throws {
         try self.init(
             yaml: SettingsText.decode(bytes, isJSON: path.hasSuffix(".json")),
-            directory: URL(fileURLWithPath: path).deletingLastPathComponent().path)
+            directory: URL(fileURLWithPath: path).deletingLastPathComponent().path,
+            wasUTF8: String(validating: bytes, as: UTF8.self) != nil)
     }
 
     /// - Parameter directory: the base of relative file names.
-    package init(yaml: String, directory: String) throws {
-        self = try Section.read(yaml, directory: directory) { try BridgeSettings(&$0) }
+    package init(yaml: String, directory: String, wasUTF8: Bool = true) throws {
+        self = try Section.read(yaml, directory: directory, wasUTF8: wasUTF8) {
+            try BridgeSettings(&$0)
+        }
     }
 
     private init(_ file: inout Section) throws {

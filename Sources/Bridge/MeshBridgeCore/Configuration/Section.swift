@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshBasics
 internal import MeshYAML
 
 /// Reads one YAML mapping. Every error names the line and the setting.
@@ -15,7 +14,8 @@ struct Section {
 
     /// Reads a whole document.
     static func read<Value>(
-        _ yaml: String, directory: String, with body: (inout Section) throws -> Value
+        _ yaml: String, directory: String, wasUTF8: Bool,
+        with body: (inout Section) throws -> Value
     ) throws -> Value {
         let documents: [YAMLNode]
         do { documents = try SettingsText.documents(in: yaml) } catch {
@@ -26,7 +26,20 @@ struct Section {
                 "line \(second.line): a second document begins here; remove the '---'")
         }
         guard let root = documents.first else { throw BridgeError("the file has no settings") }
+        if !wasUTF8, let line = lineOfReplacementCharacter(in: root) {
+            throw BridgeError("line \(line): the text is not valid UTF-8; save the file as UTF-8")
+        }
         return try Section(path: "", node: root, directory: directory).read(with: body)
+    }
+
+    private static func lineOfReplacementCharacter(in root: YAMLNode) -> Int? {
+        var rest = [root]
+        while let node = rest.popLast() {
+            if node.scalar?.string.unicodeScalars.contains("\u{fffd}") == true { return node.line }
+            let children = node.sequence ?? node.mapping?.flatMap { [$0.key, $0.value] }
+            rest.append(contentsOf: children ?? [])
+        }
+        return nil
     }
 
     private init(path: String, node: YAMLNode, directory: String) {
@@ -38,8 +51,8 @@ struct Section {
     /// Runs `body`, and then refuses any setting that it did not ask for.
     private func read<Value>(with body: (inout Section) throws -> Value) throws -> Value {
         guard node.mapping != nil else { throw failure(nil, "must be a mapping of settings") }
-        for key in node.mapping?.compactMap(\.key.scalar) ?? [] {
-            if let flaw = SettingsText.flaw(of: key) { throw failure(key.string, flaw) }
+        if let indented = names.first(where: { $0.hasPrefix("\u{a0}") }) {
+            throw failure(indented, "is indented with a no-break space; replace it with a space")
         }
         var section = self
         let value = try body(&section)
@@ -92,15 +105,9 @@ struct Section {
     }
 
     private func text(of node: YAMLNode, _ name: String) throws -> String {
-        guard let scalar = node.scalar else {
+        guard let text = node.scalar?.string else {
             throw failure(name, "must be text; put a value that starts with a brace in quotes")
         }
-        let isQuoted = scalar.style == .quoted
-        // A key prefix or a topic may really contain a no-break space.
-        if let flaw = SettingsText.flaw(of: scalar, allowsNoBreakSpace: isQuoted) {
-            throw failure(name, flaw)
-        }
-        let text = isQuoted ? scalar.string : scalar.string.stripped
         guard (1...Self.valueBytesMax).contains(text.utf8.count), !text.utf8.contains(0) else {
             throw failure(name, "must have 1 to \(Self.valueBytesMax) bytes, and no NUL")
         }
