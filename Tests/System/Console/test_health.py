@@ -145,6 +145,9 @@ class Health(ConsoleTest):
             shown = self.find(f"//tr[.//span[.='all/{name}']]").text
             self.assertEqual({kind for kind, (label, _) in cases.items() if label in shown}, {name} - {"well"})
         self.look("connectors")
+        # The first connector has only dead letters, which must not hide a worse problem.
+        self.click("Fleet")
+        self.see("Running twice", within="table")
 
     def test_halted_rollout_and_rollback(self):
         self.open(self.centre, self.operator)

@@ -119,7 +119,8 @@ export const needsAttention = (connector) => findings(connector).some(isProblem)
  * @param {Connector[]} connectors
  */
 export function connectorLag(connectors) {
-  const failing = connectors.flatMap(findings).find(isProblem);
+  const problems = connectors.flatMap(findings).filter(isProblem);
+  const failing = problems.find(([tone]) => tone === "bad") ?? problems[0];
   if (failing) return badge(failing[0], failing[1]);
   return connectors.length
     ? duration(Math.max(...connectors.map(({ lag_seconds }) => Number(lag_seconds) || 0)))
