@@ -3,7 +3,7 @@
 /// Exponential back-off with jitter.
 package struct Backoff: Sendable {
     private static let first = Duration.milliseconds(100)
-    private static let longest = Duration.seconds(15)
+    package static let longest = Duration.seconds(15)
 
     private var ceiling = first
 

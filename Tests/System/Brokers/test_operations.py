@@ -9,6 +9,7 @@ import unittest
 from pathlib import Path
 
 import psycopg
+import suite
 from harness import eventually
 from harness.brokers import Bridge, Postgres
 from receiver import WebhookFixture
@@ -89,6 +90,27 @@ class OperationsTests(WebhookFixture, unittest.TestCase):
         self.assertIn("poison", self.ctl("skip", self.out))
         self.assert_becomes(self.state, {"next": 2})
         self.assertIn("poison", self.dead_letters("out", 1)[0]["subject"])
+
+    def test_released_alerts_fire_for_a_stalled_sink(self):
+        self.server.respond = lambda request: request.reply(int(request.path[-3:]), {"Retry-After": 600})
+        sink = self.sink(self.name)
+        sinks = {code: sink | {"url": sink["url"] + code} for code in ("410", "503")}
+        bridge = self.started(**sinks)
+        self.put(self.name, "a", 1)
+        self.expect("retrying paused", "retrying retrying")
+        self.assertEqual([bridge.metric("state", name, 'state="retrying"') for name in sinks], [1, 1])
+        # The count rises again after 15 seconds, although neither sink makes another attempt.
+        least = 1 if suite.KILL_ROUNDS == 1 else 2
+        eventually(lambda: all(bridge.metric("failures_total", name) >= least for name in sinks), "the failures", 40)
+
+    def test_single_deferral_counts_as_a_failure(self):
+        codes = [503]
+        self.server.respond = lambda request: request.reply(codes.pop()) if codes else request.accept()
+        bridge = self.started()
+        before = bridge.metric("failures_total", "out")
+        self.put(self.name, "a", 1)
+        self.assert_becomes(self.state, {"a": 1})
+        self.assertGreater(bridge.metric("failures_total", "out"), before)
 
     def test_request_waits_for_an_offline_site(self):
         till = self.mesh.join("till", site="shop")

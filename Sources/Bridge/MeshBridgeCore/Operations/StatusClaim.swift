@@ -63,6 +63,9 @@ package struct StatusClaim: Sendable {
         return isRivalAlive || outranksUs ? .secondary : .primary
     }
 
+    /// Whether another process is writing the record of this active one.
+    package var isContested: Bool { role == .active && rival != nil }
+
     /// The other process that is active as well.
     package var duplicate: String? {
         guard let rival, overwrites >= Self.overwritesOfDuplicate else { return nil }

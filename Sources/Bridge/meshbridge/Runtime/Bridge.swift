@@ -20,7 +20,7 @@ actor Bridge {
         of: Reload.self, bufferingPolicy: .bufferingNewest(16))
     private var settings: BridgeSettings
     private var tasks: [String: Task<Void, any Error>] = [:]
-    private var lastRequest: ConnectorRequest?
+    private var controls: [String: Data] = [:]
     private var lastAnswer: ConnectorRequest.Answer?
     private var needsRetiring = false
 
@@ -112,26 +112,30 @@ actor Bridge {
         var failure: String?
         repeat {
             do {
-                try await fetchRequest()
+                try await fetchControls()
                 if needsRetiring { try await retireStatuses() }
                 failure = nil
             } catch {
                 if !Task.isCancelled, failure != describe(error) {
-                    Log.warning(settings.name, "cannot serve reloads: \(describe(error))")
+                    Log.warning(settings.name, "cannot serve requests: \(describe(error))")
                 }
                 failure = describe(error)
             }
         } while (try? await Task.sleep(for: Self.pollInterval)) != nil
     }
 
-    /// A new process repeats the last request, which may be more recent than its settings.
-    private func fetchRequest() async throws {
-        guard let value = try await mesh.value(ConnectorKeys.reload(bridge: settings.name)) else {
-            return
-        }
-        let request = try MeshJSON.decode(ConnectorRequest.self, from: Data(value.body))
-        if request != lastRequest { reloads.continuation.yield(Reload(request: request)) }
-        lastRequest = request
+    /// One listing finds the requests to the bridge and to all its connectors. A new process
+    /// repeats the last reload, which may be more recent than its settings.
+    private func fetchControls() async throws {
+        let key = ConnectorKeys.reload(bridge: settings.name)
+        let records = try await mesh.records(under: key)
+        let old = controls
+        controls = Dictionary(records.map { ($0.key, $0.body) }) { $1 }
+        guard controls != old else { return }
+        for monitor in monitors.all { monitor.noteNewControls() }
+        guard let body = controls[key], body != old[key] else { return }
+        let request = try MeshJSON.decode(ConnectorRequest.self, from: body)
+        reloads.continuation.yield(Reload(request: request))
     }
 
     private func retireStatuses() async throws {
@@ -141,7 +145,8 @@ actor Bridge {
             let keys = status.keys
             let retired =
                 status.secondary == true
-                ? [keys.secondaryStatus] : [keys.control(.pause), keys.control(.skip), keys.status]
+                ? [keys.secondaryStatus]
+                : [keys.control(.pause), keys.control(.skip), keys.session, keys.status]
             try await mesh.write(retired.map(BatchWrite.delete))
             Log.info(status.connector, "retired")
         }

@@ -13,11 +13,8 @@ struct ControlRecords {
 
 extension MeshSession {
     func controls(_ keys: ConnectorKeys) async throws -> ControlRecords {
-        let page = try await site.ask { [namespace] in
-            try await $0.list(namespace, prefix: keys.controls, limit: 100)
-        }
         var controls = ControlRecords()
-        for record in page.records {
+        for record in try await records(under: keys.controls) {
             if record.key == keys.gap,
                 let gap = try? MeshJSON.decode(ConnectorGap.self, from: record.body)
             {
@@ -35,11 +32,15 @@ extension MeshSession {
 
     /// Leaves out other records, which `meshctl bridge status` reports.
     func statuses(under prefix: String) async throws -> [ConnectorStatus] {
+        try await records(under: prefix).compactMap {
+            try? MeshJSON.decode(ConnectorStatus.self, from: $0.body)
+        }
+    }
+
+    func records(under prefix: String) async throws -> [RecordView] {
         try await site.ask { [namespace] client in
-            var all: [ConnectorStatus] = []
-            try await client.forEachPage(of: namespace, prefix: prefix) { page in
-                all += page.compactMap { try? MeshJSON.decode(ConnectorStatus.self, from: $0.body) }
-            }
+            var all: [RecordView] = []
+            try await client.forEachPage(of: namespace, prefix: prefix) { all += $0 }
             return all
         }
     }

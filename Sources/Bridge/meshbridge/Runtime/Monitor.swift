@@ -18,6 +18,8 @@ final class Monitor: Sendable {
         /// Why the feed lacks some sites.
         fileprivate var missing: String?
         fileprivate var oldest: ContinuousClock.Instant?
+        fileprivate var lastFailure: ContinuousClock.Instant?
+        fileprivate var hasNewControls = false
 
         var status: ConnectorStatus { condition.status }
         /// False until the first attempt to connect has ended.
@@ -56,6 +58,22 @@ final class Monitor: Sendable {
     func endPause() { update { $0.ownPause = nil } }
     func takeSkip() -> Bool { update { $0.takeSkip() } }
 
+    /// Makes the reporter read the control records at its next tick.
+    func noteNewControls() { state.withLock { $0.hasNewControls = true } }
+    func takeNewControls() -> Bool { state.withLock { exchange(&$0.hasNewControls, with: false) } }
+
+    func countFailure() {
+        state.withLock { ($0.failures, $0.lastFailure) = ($0.failures + 1, .now) }
+    }
+
+    /// Keeps alerts on the rate of failures firing while a stalled connector makes no attempts.
+    func countStall() {
+        let (status, last) = state.withLock { ($0.status, $0.lastFailure) }
+        guard status.state == .retrying, status.pausedBy != .operator else { return }
+        if let last, .now < last + Backoff.longest { return }
+        countFailure()
+    }
+
     /// Records that `open` has succeeded, so this process is not a standby.
     func markConnected() {
         update { condition in
@@ -75,7 +93,7 @@ final class Monitor: Sendable {
 
     /// Counts a failed attempt that the runner repeats on its open connection.
     func markFailed(_ error: any Error) {
-        state.withLock { $0.failures += 1 }
+        countFailure()
         markWaiting(describe(error))
     }
 
@@ -136,7 +154,7 @@ final class Monitor: Sendable {
                 try Task.checkCancellation()
                 let before = reading.condition
                 if before.reported.state == .running { backoff = Backoff() }
-                state.withLock { $0.failures += 1 }
+                countFailure()
                 enter(
                     .retrying, as: before.role == .standby ? .standby : .disconnected,
                     error: describe(error))

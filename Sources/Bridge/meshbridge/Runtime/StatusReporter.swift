@@ -8,7 +8,9 @@ import MeshClient
 actor StatusReporter {
     /// Also limits how often a flapping connector writes.
     private static let tick = Duration.milliseconds(500)
-    private static let readInterval = Duration.seconds(1)
+    /// An idle connector reads this often, to notice a second process.
+    private static let readInterval = Duration.seconds(5)
+    private static let contestedReadInterval = Duration.seconds(1)
 
     private let monitor: Monitor
     private let mesh: MeshSession
@@ -37,6 +39,7 @@ actor StatusReporter {
     func run() async {
         var failure: String?
         while (try? await Task.sleep(for: Self.tick)) != nil {
+            monitor.countStall()
             do {
                 try await exchange()
                 failure = nil
@@ -58,6 +61,7 @@ actor StatusReporter {
     }
 
     private func exchange() async throws {
+        if monitor.takeNewControls() { nextRead = .now }
         guard .now >= nextRead || claim.report(monitor.reading.status) != nil else { return }
         let role = monitor.reading.condition.role
         let primary = try await read()
@@ -95,7 +99,7 @@ actor StatusReporter {
             if condition.role != .active { condition.inherit(primary?.answers ?? []) }
             condition.receive(controls.requests)
         }
-        nextRead = .now + Self.readInterval
+        nextRead = .now + (claim.isContested ? Self.contestedReadInterval : Self.readInterval)
         return primary
     }
 
