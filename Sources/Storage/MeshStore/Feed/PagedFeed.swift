@@ -70,6 +70,8 @@ package struct PagedFeed: Sendable {
     private var changed: Set<Scope> = []
     private let wantsErasures: Bool
     private let wantsErasedKeys: Bool
+    /// Past erasures precede a first snapshot, while the consumer has little to search.
+    private var startsWithErasures: Bool
     private var expired: [Scope: UInt64] = [:]
     private var erasuresVersion: Int = 0
     /// The scopes that may have erasures which the consumer has not received.
@@ -84,6 +86,9 @@ package struct PagedFeed: Sendable {
         (self.store, self.filter, epoch) = (store, filter, store.epoch)
         wantsErasures = subscription.wantsErasures
         wantsErasedKeys = subscription.wantsErasedKeys
+        startsWithErasures =
+            subscription.wantsErasures && subscription.scopes.isEmpty && subscription.cursor == nil
+            && !subscription.startsNow
         let worth = try subscription.cursor.map { try Self.worth(of: $0, at: store) } ?? .unusable
         position =
             subscription.cursor.flatMap { worth == .valid ? $0.position : nil }
@@ -171,7 +176,9 @@ package struct PagedFeed: Sendable {
         _ page: inout Page, from snapshot: any RecordSnapshot, at now: Duration
     ) throws {
         while !page.isFull {
-            if let scope = scanning {
+            if startsWithErasures {
+                startsWithErasures = try !sendErasures(into: &page, from: snapshot)
+            } else if let scope = scanning {
                 try scan(scope, into: &page, from: snapshot)
             } else if let scope = unplanned.popLast() {
                 try plan(scope, skips: startsNow, into: &page, from: snapshot, at: now)
