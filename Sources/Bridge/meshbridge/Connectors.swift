@@ -22,7 +22,6 @@ protocol Sink: Connector {
     var window: SendWindow { get async }
     /// Sends each delivery at most once, in order, and records every response as it arrives.
     func send(_ deliveries: [Delivery], report: inout SendReport) async throws
-    func write(_ deliveries: [Delivery]) async throws -> [Rejection]  // TRANSITIONAL
 }
 
 /// A sink that keeps its progress at the target, so that restoring the target rewinds it.

@@ -126,12 +126,65 @@ class Delivery(WebhookFixture, unittest.TestCase):
         bridge.settings["sinks"]["out"]["snapshot"] = "again"
         bridge.start()
         eventually(lambda: len(attempts) > 3, "the retries")
+        self.assertGreaterEqual(bridge.metric("failures_total", "out"), 3)
         self.crash_target()
-        eventually(lambda: bridge.metric("failures_total", "out"), "a failure")
+        eventually(lambda: "cannot reach the webhook" in bridge.logs[-1].read_text(), "a failure to connect")
         self.server.respond = Handler.accept
         self.restart_target()
         eventually(lambda: ("complete", None) in self.received(), "the end of the reset")
         self.assertEqual(self.received()[2:], [("reset", None), ("updated", "a"), ("updated", "b"), ("complete", None)])
+
+    def wait_for_reset(self):
+        bodies = self.server.bodies[f"/{self.name}?a=b"]
+        eventually(lambda: b"scope.complete" in bodies[-1], "the end of the reset", 120)
+
+    def stall_in_reset(self, keys):
+        """Request a snapshot of 60 kB for each key, and defer its first state."""
+        menu = self.namespace(self.name, "register")
+        self.append(menu, ["first"])
+        bridge = self.start(menu)
+        eventually(lambda: bridge.metric("events_total", "out"), "the first snapshot")
+        bridge.stop()
+        for key in keys:
+            self.put(menu, key, "x" * 60_000)
+        attempts = self.answer(503, ["first", *keys])
+        bridge.settings["sinks"]["out"]["snapshot"] = "again"
+        bridge.start()
+        eventually(lambda: attempts, "the deferral")
+
+    @unittest.skipIf(KILL_ROUNDS == 1, "only with --long")
+    def test_slow_target_finishes_a_reset_after_the_feed_has_closed(self):
+        keys = numbered(340)  # This exceeds the socket buffers.
+        self.stall_in_reset(keys)
+        time.sleep(35)  # The sink reads ahead after 20 seconds.
+        self.first.stop(signal.SIGKILL)
+        self.server.respond = Handler.accept
+        self.wait_for_reset()
+        self.assertEqual(self.received().count(("reset", None)), 1)
+        self.assertCountEqual([key for _, key in self.received()[2:-1]], ["first", *keys])
+
+    @unittest.skipIf(KILL_ROUNDS == 1, "only with --long")
+    def test_restarted_reset_is_a_warning_until_it_ends(self):
+        self.stall_in_reset(numbered(340))
+        self.first.stop(signal.SIGKILL)
+        self.server.respond = lambda r: r.reply(503) if b"scope.reset" in r.body else r.accept()
+        self.start_meshd(self.first)
+        eventually(lambda: "starts again" in str(self.status("out").get("warnings")), "the warning")
+        self.server.respond = Handler.accept
+        self.wait_for_reset()
+        eventually(lambda: not self.status("out").get("warnings"), "the end of the warning")
+
+    def test_new_sink_gets_past_erasures_before_its_snapshot(self):
+        orders = self.namespace(self.name, "log")
+        self.append(orders, ["erased", "kept"])
+        self.erase(orders, "erased")
+        request = {"namespaces": [orders], "erasures": True, "follow": False}
+        eventually(lambda: b'"erasure"' in self.first.http("POST", "/v1/changes", request).body, "the erasure's end")
+        self.start(orders)
+        self.assert_entries(["kept"])
+        self.append(orders, ["later"])
+        self.assert_entries(["kept", "later"])
+        self.assertEqual(self.received(), [("erased", None), ("appended", "kept"), ("appended", "later")])
 
     def test_entry_erased_while_it_is_held_is_not_sent(self):
         orders = self.namespace(self.name, "log")

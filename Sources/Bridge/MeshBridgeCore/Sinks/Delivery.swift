@@ -27,17 +27,6 @@ package struct Delivery: Sendable {
     package var partitionKey: String { event.key.map { "\(event.scope)/\($0)" } ?? event.scope }
 }
 
-/// A delivery that the target will refuse however often it is repeated.
-package struct Rejection: Sendable {
-    package let delivery: Delivery
-    package let reason: String
-
-    package init(_ delivery: Delivery, reason: String) {
-        self.delivery = delivery
-        self.reason = reason
-    }
-}
-
 /// Turns the events of one feed connection into deliveries: tracks resets and drops echoes.
 package struct DeliveryPlanner: Sendable {
     private let skippedOrigins: Set<String>
@@ -47,6 +36,8 @@ package struct DeliveryPlanner: Sendable {
     package private(set) var removals: [FeedEvent] = []
 
     package init(skippedOrigins: Set<String>) { self.skippedOrigins = skippedOrigins }
+
+    package var isResetting: Bool { !resets.isEmpty }
 
     package mutating func deliveries(for events: [FeedEvent]) -> [Delivery] {
         removals = []

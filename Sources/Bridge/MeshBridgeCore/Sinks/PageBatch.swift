@@ -20,7 +20,7 @@ package struct PageBatch: Sendable {
 
     package init() {}
 
-    /// Whether reading must pause. A batch exceeds the limits by at most one page.
+    /// A batch exceeds the limits by at most one page.
     package var isFull: Bool { events.count >= Self.eventsMax || byteCount >= Self.bytesMax }
 
     /// Describes the entries that the progress passes although they were never delivered.

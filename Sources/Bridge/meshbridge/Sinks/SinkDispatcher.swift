@@ -9,8 +9,8 @@ actor SinkDispatcher {
     /// Shorter back-pressure is normal, and the status does not show it.
     private static let deferralGrace = Duration.seconds(1)
     private static let screenInterval = Duration.seconds(1)
-    /// This exceeds the batches that socket buffers hold during a stall.
-    private static let screenedBatches = 32
+    /// This exceeds the batches that the sink and socket buffers hold during a stall.
+    private static let screenedBatches = ReadAhead.batchesMax + 32
 
     private let connection: SinkConnection
     private let letters: SinkLetters
@@ -129,6 +129,8 @@ actor SinkDispatcher {
         }
         let window = await connection.window
         let (report, failure) = await connection.send(queue.beginSend(window))
+        let isDeferred = report.outcomes.contains { if case .deferred = $0 { true } else { false } }
+        if isDeferred, failure == nil { monitor.countFailure() }
         // The outcomes may belong to a transaction that was rolled back.
         let isVoid = failure != nil && connection.isCheckpointing
         queue.finishSend(

@@ -10,6 +10,9 @@ import Synchronization
 /// takes effect after the batch. Only a checkpointing sink starts again from its stored progress.
 final class SinkRunner: Sendable {
     private static let lagInterval = Duration.seconds(5)
+    private static let resetWarning =
+        "a reset was interrupted and starts again; if this lasts, the target is too slow or "
+        + "unreliable for a reset of this size"
 
     private let namespaces: [String]
     private let skippedOrigins: Set<String>
@@ -52,7 +55,10 @@ final class SinkRunner: Sendable {
             try await monitor.retrying {
                 do { try await attempt() } catch {
                     isCaughtUp.withLock { $0 = false }
-                    if error is Standby { await progress.forget() }
+                    if error is Standby {
+                        await progress.forget()
+                        monitor.setWarning("reset", nil)
+                    }
                     // This task may be cancelled, but a new one is not.
                     await Task {
                         await progress.save()
@@ -74,6 +80,11 @@ final class SinkRunner: Sendable {
             letters.receipts.load(start.progress)
             var planner = DeliveryPlanner(skippedOrigins: skippedOrigins)
             var hasPage = false
+            defer {
+                if planner.isResetting, !Task.isCancelled {
+                    monitor.setWarning("reset", Self.resetWarning)
+                }
+            }
             try await feed.follow(from: start) { batch, buffer in
                 if batch.progress != nil {
                     try await deliver(batch, from: buffer, planner: &planner)
@@ -141,6 +152,7 @@ final class SinkRunner: Sendable {
             $0 = batch.isCaughtUp
             if batch.isCaughtUp { monitor.setLag(events: 0, age: nil) }
         }
+        if batch.isCaughtUp { monitor.setWarning("reset", nil) }
         monitor.setMissing(batch.missing)
         monitor.markRunning(events: events)
     }
