@@ -2,7 +2,7 @@
 
 import MeshBridgeCore
 
-/// A source that maps its own messages and keeps its own position, so that many can share a request.
+/// A source that maps its own messages and keeps its own position, so many can share a request.
 ///
 /// Both methods must work without a connection, because they are also applied to dead letters.
 protocol RowSource: Source {
