@@ -167,7 +167,7 @@ extension Store: SnapshotSource {
     }
 
     /// Like `read`, for a result that claims to cover a scope. Throws while it is being repaired.
-    func read<T>(allOf scope: Scope, _ body: (any RecordSnapshot) throws -> T) throws -> T {
+    package func read<T>(allOf scope: Scope, _ body: (any RecordSnapshot) throws -> T) throws -> T {
         try repairs.requireComplete(scope)
         let result = try read(body)
         // This read may have found the damage.
@@ -216,12 +216,6 @@ extension Store: SnapshotSource {
         try read(allOf: scope) {
             try $0.list(scope, prefix: prefix, after: after, limit: limit, isLast: isLast)
         }
-    }
-
-    /// Whether any key has the prefix, even a deleted one. Unlike `list`, this reads no values.
-    package func hasKeys(in scope: Scope, prefix: [UInt8]) throws -> Bool {
-        try read(allOf: scope) { try $0.keys(in: scope, from: prefix, including: true, limit: 1) }
-            .contains { $0.starts(with: prefix) }
     }
 
     /// Keys of which anything lives, deletions among them, in key order.

@@ -29,7 +29,7 @@ extension MeshSession {
     /// Only the feed dates a tombstone. It reads the whole scope, so it is asked last.
     private func tombstone(before write: MappedWrite) async throws -> ReplayHistory.State? {
         let etag = try await site.ask {
-            try await $0.etag(of: write.key, in: write.namespace, site: write.site)
+            try await KeyVersion.etag(of: write.key, in: write.namespace, site: write.site, at: $0)
         }
         guard let etag else { return nil }
         let request = FeedRequest(

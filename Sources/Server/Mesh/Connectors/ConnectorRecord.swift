@@ -46,7 +46,11 @@ struct ConnectorRecord: Sendable {
     static func all(in scope: Scope, of store: Store) throws -> [ConnectorRecord] {
         let isDefault: Bool = scope.namespace == ConnectorKeys.defaultNamespace
         let prefix: [UInt8] = Array(ConnectorKeys.statusPrefix.utf8)
-        guard try store.hasKeys(in: scope, prefix: prefix) else { return [] }
+        // Most scopes have no such key, and this test reads none of their values.
+        let hasKeys: Bool = try store.read(allOf: scope) {
+            try $0.keys(in: scope, from: prefix, including: true, limit: 1)
+        }.contains { $0.starts(with: prefix) }
+        guard hasKeys else { return [] }
         func read(_ limit: Int) throws -> [ConnectorRecord] {
             try store.list(scope, prefix: prefix, after: nil, limit: limit)
                 .compactMap { parse($0, isDefault: isDefault) }

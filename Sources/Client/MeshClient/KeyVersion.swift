@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-extension NodeClient {
+/// Reads which version of a key a server holds, without its value.
+package enum KeyVersion {
     /// The ETag of a key's value or of its tombstone. Nil if it has neither.
-    package func etag(of key: String, in namespace: String, site: String?) async throws -> String? {
+    package static func etag(
+        of key: String, in namespace: String, site: String?, at client: NodeClient
+    ) async throws -> String? {
         let call = Call(path: Call.target(namespace, key, site: site))
-        for try await case .head(let status, let headers) in try await connection.parts(call) {
+        for try await case .head(let status, let headers) in try await client.connection.parts(call)
+        {
             guard status == 200 || status == 404 else {
                 throw ClientError.unexpected("reading a key returned the status \(status)")
             }
