@@ -188,6 +188,37 @@ class PostgresSourceTests(suite.Fixture, unittest.TestCase):
         self.first.http("DELETE", f"/v1/records/meshbridge/progress/{self.name}/in/postgres")
         self.assert_mirrors()
 
+    def test_a_server_that_returns_after_a_failover_brings_back_no_old_row(self):
+        self.create()
+        self.follow(ack="site:2")
+        self.kill()
+        self.second.stop()
+        del self.source["ack"]
+        self.runner.start()
+        self.await_confirmation("UPDATE items SET cents = 5 WHERE id = 1; UPDATE items SET id = 9 WHERE id = 2")
+        self.assert_mirrors()
+        self.first.stop(signal.SIGKILL)
+        self.kill()
+        # The table equals the second server's records again, so the snapshot there writes nothing.
+        self.sql("UPDATE items SET cents = 100; UPDATE items SET id = 2 WHERE id = 9")
+        self.start_meshd(self.second)
+        self.runner.start()
+        self.await_snapshots(2)
+        self.kill()
+        self.start_meshd(self.first)
+        eventually(lambda: "9" in dict(self.records(self.name)), "the old rows")
+        self.runner.start()
+        self.assert_mirrors()
+
+    def test_a_sink_into_the_table_of_the_source_is_refused(self):
+        self.create()
+        self.configure()
+        sink = {name: self.source[name] for name in ("type", "url", "schema", "table")} | self.tls.settings
+        self.runner.settings["sinks"]["out"] = sink = sink | {"namespaces": [self.name]}
+        self.assertIn("would copy each other's writes", self.runner.check().stderr)
+        sink["table"] = "copy"
+        self.assertEqual(self.runner.check().returncode, 0)
+
     def test_a_reload_writes_only_differences_and_spares_other_writers(self):
         self.create()
         self.follow(audience="site")

@@ -53,6 +53,13 @@ package struct BridgeSettings: Sendable {
         if let twice = sources.map(\.name).first(where: sinks.map(\.name).contains) {
             throw file.failure("sources", "'\(twice)' is also the name of a sink")
         }
+        for source in sources {
+            guard let sink = sinks.first(where: source.formsTableLoop) else { continue }
+            throw file.failure(
+                "sources",
+                "'\(source.name)' and the sink '\(sink.name)' would copy each other's writes "
+                    + "endlessly; give the sink another table")
+        }
         if sinks.isEmpty, sources.isEmpty { throw file.failure(nil, "has no sinks or sources") }
     }
 

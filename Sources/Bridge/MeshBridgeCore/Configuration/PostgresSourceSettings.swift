@@ -78,6 +78,21 @@ package struct ReplicationNames: Sendable {
     }
 }
 
+extension SourceSettings {
+    /// Whether the sink would store this source's records in the table that they came from.
+    func formsTableLoop(with sink: SinkSettings) -> Bool {
+        guard case .postgres(let input) = target, case .postgres(let output) = sink.target,
+            let namespace = mapping.namespace.constant
+        else { return false }
+        func database(_ url: String) -> Substring? {
+            url.drop { $0 != "/" }.dropFirst(2).split(separator: "@", maxSplits: 1).last
+        }
+        return sink.filter.namespaces.contains(namespace)
+            && database(input.url) == database(output.url)
+            && input.schema == output.schema && input.table == output.table(for: namespace)
+    }
+}
+
 extension Mapping {
     /// The columns that decide whether a row has a record, and which.
     var identityFields: Set<String> { addressFields.union(conditionFields) }

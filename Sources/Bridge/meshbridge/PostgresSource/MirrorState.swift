@@ -18,9 +18,10 @@ struct MirrorState: Sendable {
     func load() async throws -> (checkpoint: ReplicationCheckpoint, etag: String?) {
         guard let value = try await mesh.value(key) else { return (ReplicationCheckpoint(), nil) }
         do {
-            return (
-                try MeshJSON.decode(ReplicationCheckpoint.self, from: Data(value.body)), value.etag
-            )
+            let stored = try MeshJSON.decode(ReplicationCheckpoint.self, from: Data(value.body))
+            guard value.siblings > 0 else { return (stored, value.etag) }
+            // A server has returned with writes that the last snapshot could not see.
+            return (ReplicationCheckpoint(namespaces: stored.namespaces), value.etag)
         } catch {
             throw BridgeError("'\(key)' in \(mesh.namespace) is not a checkpoint; delete it")
         }
