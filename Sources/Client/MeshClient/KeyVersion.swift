@@ -7,14 +7,14 @@ package enum KeyVersion {
         of key: String, in namespace: String, site: String?, at client: NodeClient
     ) async throws -> String? {
         let call = Call(path: Call.target(namespace, key, site: site))
-        for try await case .head(let status, let headers) in try await client.connection.parts(call)
-        {
-            guard status == 200 || status == 404 else {
-                throw ClientError.unexpected("reading a key returned the status \(status)")
-            }
-            let head = Answer(status: status, headers: headers, body: [])
-            return head.header("ETag")?.filter { $0 != "\"" }
+        let response: AnswerParts = try await client.connection.parts(call)
+        guard case .head(let status, let headers) = response.first else {
+            throw ClientError.unreachable("the server sent no response")
         }
-        throw ClientError.unreachable("the server sent no response")
+        guard status == 200 || status == 404 else {
+            throw ClientError.unexpected("reading a key returned the status \(status)")
+        }
+        let head = Answer(status: status, headers: headers, body: [])
+        return head.header("ETag")?.filter { $0 != "\"" }
     }
 }
