@@ -22,10 +22,12 @@ package struct SendReport: Sendable {
         outcomes.allSatisfy { if case .confirmed = $0 { true } else { false } }
     }
 
-    /// Whether the target confirmed or refused anything.
-    package var hasProgress: Bool {
-        outcomes.contains { if case .refused = $0 { true } else { $0 == .confirmed } }
+    package var hasRefusal: Bool {
+        outcomes.contains { if case .refused = $0 { true } else { false } }
     }
+
+    /// Whether the target confirmed or refused anything.
+    package var hasProgress: Bool { outcomes.contains(.confirmed) || hasRefusal }
 }
 
 /// Which deliveries a sink can take in one call without risk to their order.

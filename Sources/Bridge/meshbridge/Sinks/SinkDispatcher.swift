@@ -25,6 +25,8 @@ actor SinkDispatcher {
     /// The event that the status names as blocking.
     private var shown: Delivery?
     private var isWaitShown = false
+    /// Whether the previous call on this connection had a refusal.
+    private var followsRefusal: Bool = false
     /// The start of the stall, or the last check for erasures during it.
     private var unscreenedSince: Duration?
     private var erased = (removals: Removals(), batchesLeft: 0)
@@ -146,9 +148,13 @@ actor SinkDispatcher {
                 monitor.markRunning()
             }
         }
+        let isExpected = exchange(&followsRefusal, with: failure == nil && report.hasRefusal)
         guard let failure else { return }
-        guard hasProgress, !(failure is Standby), !Task.isCancelled else { throw failure }
-        // Some brokers disconnect after each refusal. That needs no back-off.
+        guard hasProgress || isExpected, !isVoid, !(failure is Standby), !Task.isCancelled else {
+            throw failure
+        }
+        // Some brokers disconnect after each refusal. A back-off would prolong a run of refusals,
+        // and a repair during the run makes dead letters of the valid events before it.
         Log.warning(monitor.name, "reconnecting: \(describe(failure))")
     }
 
