@@ -21,7 +21,15 @@ let features: [SwiftSetting] = [
     .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
     .treatAllWarnings(as: .error),
 ]
-let settings: [SwiftSetting] = features + (isTestable ? [.unsafeFlags(["-enable-testing"])] : [])
+#if compiler(<6.4)
+    // This pass can free a value that a loop takes out of an optional while it is still in use.
+    // See https://github.com/swiftlang/swift/pull/89383.
+    let workarounds: [String] = ["-Xllvm", "-sil-disable-pass=loop-invariant-code-motion"]
+#else
+    let workarounds: [String] = []
+#endif
+let settings: [SwiftSetting] =
+    features + (isTestable ? [.unsafeFlags(["-enable-testing"] + workarounds)] : [])
 let unoptimised: [SwiftSetting] = isTestable ? [.unsafeFlags(["-Onone"])] : []
 let postgresDefine: [SwiftSetting] = addsPostgres ? [.define("Postgres")] : []
 

@@ -73,7 +73,11 @@ struct AnswerParts: AsyncSequence, Sendable {
         mutating func next(
             isolation: isolated (any Actor)?
         ) async throws -> HTTPConnection.Part? {
-            if let part = first.take() { return part }
+            // Swift 6.3 miscompiles `take()` here, and apps lack the workaround of Package.swift.
+            if let part = first {
+                first = nil
+                return part
+            }
             guard let part = try await parts.next(isolation: isolation) else {
                 // What ends because nobody wants it any more is not whole.
                 try Task.checkCancellation()
