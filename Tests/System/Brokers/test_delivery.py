@@ -136,7 +136,7 @@ class Delivery(WebhookFixture, unittest.TestCase):
 
     def wait_for_reset(self):
         bodies = self.server.bodies[f"/{self.name}?a=b"]
-        eventually(lambda: b"scope.complete" in bodies[-1], "the end of the reset", 120)
+        eventually(lambda: b"scope.complete" in bodies[-1], "the end of the reset", 90)
 
     def stall_in_reset(self, keys):
         """Request a snapshot of 60 kB for each key, and defer its first state."""
