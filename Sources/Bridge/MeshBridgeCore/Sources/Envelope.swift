@@ -12,7 +12,8 @@ struct Envelope {
     let source: String
     let type: CloudEventType?
     /// Is equal for all copies of the event, in either mode. An id is unique only in its source.
-    let identity: String
+    /// Nil for an empty id, which would make all events of a source repetitions of the first.
+    let identity: String?
     private let attributes: [String: String]
     /// Nil in binary mode.
     private let object: JSONObject?
@@ -23,7 +24,7 @@ struct Envelope {
         else { return nil }
         (self.source, self.attributes, self.object) = (source, attributes, object)
         self.type = CloudEventType(rawValue: type)
-        identity = Fingerprint.of([source, id])
+        identity = id.isEmpty ? nil : Fingerprint.of([source, id])
     }
 
     /// Recognizes an event by its content, because not every broker keeps the content type.
@@ -34,9 +35,7 @@ struct Envelope {
     }
 
     init?(headers: [String: String]) {
-        // An empty id would make all events of a source repetitions of the first.
-        guard let prefix = Self.prefixes.first(where: { headers[$0 + "specversion"] != nil }),
-            headers[prefix + "id"] != ""
+        guard let prefix = Self.prefixes.first(where: { headers[$0 + "specversion"] != nil })
         else { return nil }
         var attributes: [String: String] = [:]
         for (name, value) in headers where name.hasPrefix(prefix) {
@@ -74,7 +73,7 @@ struct Envelope {
         if let object {
             let contentType = attributes["datacontenttype"] ?? "application/json"
             message.replaceBody(with: try data(of: object, contentType: contentType))
-            (message.id, message.contentType) = (identity, contentType)
+            (message.id, message.contentType) = (identity ?? outer.id, contentType)
             message.key = subject ?? outer.key
             message.headers.merge(attributes) { _, attribute in attribute }
         } else {
