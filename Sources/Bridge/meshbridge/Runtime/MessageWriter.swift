@@ -56,7 +56,7 @@ struct MessageWriter: Sendable {
         }
         let single = writes.count == 1 ? first : nil
         let key = single?.idempotencyKey(isLog: merge == "log", source: source) ?? fallbackKey
-        return try await mesh.site.ask { client in
+        return try await mesh.site.askOwner { client in
             do {
                 try await send(writes, key: key, to: client).requireDurable()
                 return nil
@@ -70,7 +70,7 @@ struct MessageWriter: Sendable {
 
     /// Returns the record's new ETag. A refusal is thrown.
     func write(_ write: MappedWrite, as attempt: ReplayHistory.Attempt) async throws -> String? {
-        let result = try await mesh.site.ask {
+        let result = try await mesh.site.askOwner {
             try await send(
                 [write], key: attempt.requestKey, ifMatch: attempt.expected,
                 ifAbsent: attempt.expected == nil, to: $0)

@@ -89,7 +89,7 @@ struct SourceRunner: Sendable {
             // No record has this ETag, so the write fails after its permission was checked.
             let write = BatchWrite(op: "put", key: key, text: "", ifMatch: "0")
             let batch = BatchRequest(namespace: namespace, site: site, writes: [write])
-            _ = try await mesh.site.ask { try await $0.batch(batch) }
+            _ = try await mesh.site.askOwner { try await $0.batch(batch) }
         } catch let problem as Problem
             where problem.refusesRequest && problem.code != ErrorCode.notGranted.rawValue
         {
