@@ -16,6 +16,9 @@ struct Check: AsyncParsableCommand {
     func run() async throws {
         let settings = try file.settings()
         Log.print("ok      \(file.config)", to: .output)
+        for source in settings.sources {
+            Self.warn("source \(source.name)", source.mapping.constantKeyWarning)
+        }
         if offline { return }
         var identity = BridgeIdentity(meshID: "", site: "", bridge: settings.name)
         var session: MeshSession?
@@ -27,6 +30,9 @@ struct Check: AsyncParsableCommand {
             }
             try await Self.checkAccess(settings, mesh)
             session = mesh
+        }
+        if let session {
+            await Self.warnOfTypos(in: settings, TypoSearch(mesh: session, ownSite: identity.site))
         }
         var results = [isMeshReady]
         for sink in settings.sinks {
@@ -63,6 +69,17 @@ struct Check: AsyncParsableCommand {
         if let warning { Log.print("warning \(name): \(warning)", to: .output) }
     }
 
+    private static func warnOfTypos(in settings: BridgeSettings, _ search: TypoSearch) async {
+        for sink in settings.sinks {
+            warn("sink \(sink.name)", await search.warning(aboutSites: sink.filter.sites))
+            warn("sink \(sink.name)", await search.warning(aboutColumnsOf: sink))
+        }
+        for source in settings.sources {
+            guard let site = source.mapping.site?.constant else { continue }
+            warn("source \(source.name)", await search.warning(aboutSites: [site]))
+        }
+    }
+
     private static func checkAck(of source: SourceSettings, _ mesh: MeshSession) async throws {
         var ack = source.ack
         if ack == nil, let name = source.mapping.namespace.constant {
@@ -89,7 +106,7 @@ struct Check: AsyncParsableCommand {
             // No record has this ETag, so the write fails after its permission was checked.
             let write = BatchWrite(op: "put", key: key, text: "", ifMatch: "0")
             let batch = BatchRequest(namespace: namespace, site: site, writes: [write])
-            do { _ = try await mesh.site.ask { try await $0.batch(batch) } } catch let problem
+            do { _ = try await mesh.site.askOwner { try await $0.batch(batch) } } catch let problem
                 as Problem where problem.refusesRequest && problem.status != 403
             {}
         }

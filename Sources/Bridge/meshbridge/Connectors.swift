@@ -20,8 +20,14 @@ protocol Connector: Sendable {
 protocol Sink: Connector {
     /// The runner reads this before each `send`.
     var window: SendWindow { get async }
+    /// A probable mistake in the settings. The runner reads this after `open` and each `send`.
+    var warning: String? { get async }
     /// Sends each delivery at most once, in order, and records every response as it arrives.
     func send(_ deliveries: [Delivery], report: inout SendReport) async throws
+}
+
+extension Sink {
+    var warning: String? { nil }
 }
 
 /// A sink that keeps its progress at the target, so that restoring the target rewinds it.

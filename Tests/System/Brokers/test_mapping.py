@@ -15,6 +15,7 @@ from confluent_kafka import Producer
 from harness import eventually
 from harness.brokers import KafkaMock, Mosquitto, NatsServer, RabbitMQ
 from harness.brokers.servers import PASSWORD, USER
+from partitions.fleet import Fleet
 
 SOUP = r'{"id":9007199254740993, "price":4.50,"name":"gr\u00fcn"}'
 
@@ -114,6 +115,35 @@ class MappingTests(suite.Fixture, unittest.TestCase):
         self.assert_records(prices, [("d", "4.50")])
         self.assertIn("'filter' needs a body", self.dead_letters("in", 1)[0]["reason"])
 
+    def test_filter_that_excludes_everything_is_a_warning_until_a_match(self):
+        (broker, publish), prices = self.mqtt(), self.namespace(self.name, "register")
+        self.start(broker | {"namespace": prices, "key": "{topic.2}", "filter": {"cnets": {"$gt": 0}}})
+        for _ in range(20):
+            publish('{"cents":1}')
+        eventually(lambda: "excluded all 20 messages" in str(self.status("in").get("warnings")), "the warning")
+        publish('{"cnets":1}')
+        eventually(lambda: not self.status("in").get("warnings"), "the end of the warning")
+
+    def test_source_names_a_dead_partition_and_loses_nothing(self):
+        fleet = Fleet(self.enterContext(suite.Sandbox()))
+        for namespace in ("meshbridge", "prices"):
+            fleet.mesh.namespace(fleet.centres["hq"], namespace, "register", "site")
+        fleet.begin_split("hq", ["p1", "p2"])
+        fleet.finish_split("hq")
+        (p1, p2), (broker, publish) = fleet.centres.values(), self.mqtt()
+        source = broker | {"namespace": "prices", "site": "{topic.2}", "key": "{json.id}"}
+        bridge = suite.Bridge(self.name, [p1, p2], sources={"in": source})
+        bridge.start()
+        bridge.wait_for("running", "in")
+        p2.stop()
+        # The site s1 belongs to p2.
+        publish('{"id":1}', key="s1")
+        path = f"/v1/records/meshbridge/status/{self.name}/in"
+        error = eventually(lambda: p1.http("GET", path).json().get("error"), "the failure")
+        self.assertIn("cannot reach the site s1: partition p2", error)
+        p2.start()
+        eventually(lambda: p2.http("GET", "/v1/records/prices/1?site=s1").status == 200, "the record")
+
     def assert_events_count_once(self, broker, publish, prefixes):
         stock = self.namespace(self.name, "counter")
         self.start(broker | {"namespace": stock, "key": "{json.key}", "operation": "increment", "amount": "-1"})
@@ -136,8 +166,9 @@ class MappingTests(suite.Fixture, unittest.TestCase):
         self.start(broker | {"namespace": stock, "key": "{key}", "operation": "increment", "amount": "-1"})
         for key in ["soup", "soup", "last"]:
             publish("{}", {"ce_specversion": "1.0", "ce_type": "sale", "ce_id": "", "ce_source": "/till"}, key)
+            publish(json.dumps({"specversion": "1.0", "type": "sale", "id": "", "source": "/till"}), key=key)
         eventually(lambda: self.first.http("GET", f"/v1/records/{stock}/last").status == 200, "the last event")
-        self.assertEqual(self.first.http("GET", f"/v1/records/{stock}/soup").json()["value"], -2)
+        self.assertEqual(self.first.http("GET", f"/v1/records/{stock}/soup").json()["value"], -4)
 
     def test_binary_cloud_events_of_nats(self):
         server = NatsServer(self.sandbox)

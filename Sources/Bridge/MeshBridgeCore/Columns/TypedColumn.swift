@@ -16,7 +16,9 @@ package struct TypedColumn: Sendable {
 
     package let name: String
     package let type: ColumnType
-    private let path: FieldPath
+    let path: FieldPath
+    /// Whether the operator expects that all values can lack the field.
+    let isOptional: Bool
 
     /// Changes whenever the column's contents would.
     package var fingerprint: String { Fingerprint.of([name, "\(type)", "\(path)"]) }
@@ -39,14 +41,17 @@ package struct TypedColumn: Sendable {
         func details(_ column: inout Section) throws -> TypedColumn {
             TypedColumn(
                 name: name, type: try column.required("type") { try ColumnType(parsing: $0) },
-                path: try column.required("field", default: name, parse: field))
+                path: try column.required("field", default: name, parse: field),
+                isOptional: try column.flag("optional"))
         }
         let hasDetails = try section.tree(name) { $0.mapping != nil }
         if hasDetails == true, let column = try section.section(name, with: details) {
             return column
         }
         return try section.required(name) {
-            TypedColumn(name: name, type: try ColumnType(parsing: $0), path: try field(name))
+            TypedColumn(
+                name: name, type: try ColumnType(parsing: $0), path: try field(name),
+                isOptional: false)
         }
     }
 
@@ -71,6 +76,16 @@ package struct TypedColumn: Sendable {
                 return try column.cell(in: json, object: object)
             }
         }
+    }
+
+    /// A field that is null is present.
+    func hasField(in object: JSONObject?) -> Bool {
+        guard let object else { return path == .value }
+        var parents: [String] = path == .value ? ["value"] : path.names
+        guard let name = parents.popLast() else { return true }
+        let parent: JSONObject? =
+            parents.isEmpty ? object : object.bytes(at: parents).flatMap { try? JSONObject($0) }
+        return parent?.members[name] != nil
     }
 
     private func cell(in json: [UInt8], object: JSONObject?) throws(BridgeError) -> String? {

@@ -27,6 +27,7 @@ extension Mapping {
         contentType = try section.text("content_type") ?? "application/json"
         filter = try section.tree("filter", parse: Self.selector)
         deleteWhen = try section.tree("delete_when", parse: Self.selector)
+        allowsNoMatch = try section.flag("allow_no_match")
         let paths = try section.list("value")
         valuePaths = try section.checking("value") { try paths.map(FieldPath.single) }
         empty = try section.choice(
@@ -44,8 +45,27 @@ extension Mapping {
         guard node.mapping?.isEmpty == false else {
             throw BridgeError("must be a selector such as {op: d}, without quotes around it")
         }
+        try requireOperators(in: node, under: nil)
         do { return try ValueSelector(json: json(node)) } catch let failure as StrictJSON.Failure {
             throw BridgeError("is not a valid selector: \(failure.reason)")
+        }
+    }
+
+    /// A query reads `{price: {gt: 0}}` as `{price.gt: 0}`. Here that typo would discard data, so
+    /// only operators may stand under a field.
+    private static func requireOperators(in node: YAMLNode, under field: String?) throws {
+        for item in node.sequence ?? [] { try requireOperators(in: item, under: field) }
+        for entry in node.mapping ?? [] {
+            let name: String = entry.key.scalar?.string ?? ""
+            if name.hasPrefix("$") {
+                try requireOperators(in: entry.value, under: name == "$not" ? field : nil)
+            } else if let field {
+                throw BridgeError(
+                    "'\(name)' under '\(field)' is not an operator; operators start with $, "
+                        + "as in $gt, and a nested field is written '\(field).\(name)'")
+            } else {
+                try requireOperators(in: entry.value, under: name)
+            }
         }
     }
 

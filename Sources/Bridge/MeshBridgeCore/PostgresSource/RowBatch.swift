@@ -8,6 +8,8 @@ package struct RowBatch: Sendable {
     private var entries: [Message?] = []
     private var indexes: [RecordAddress: Int] = [:]
     private var byteCount = 0
+    /// Covers the inserted and updated rows, including those that have no message.
+    package internal(set) var matches: MatchTally = MatchTally()
 
     package init() {}
 

@@ -40,6 +40,11 @@ struct RowEncoder: Sendable {
     }
 }
 
+extension SourceTable.Column {
+    /// Whether its values, or their elements, can have fields.
+    var isJSON: Bool { ValueFormat(output: output) == .json }
+}
+
 private enum ValueFormat {
     case boolean, number, json, timestamp, string
 

@@ -56,7 +56,10 @@ package struct RowMapper: Sendable {
         let selected = change.new == nil ? nil : layout.select(new)
         if layout.hasOldValues, selected == old { return }
         if let vacated { batch.add(Message(topic: topic, row: nil, record: vacated)) }
-        guard let partial = selected.flatMap(message) else { return }
+        guard let selected else { return }
+        let partial: Message? = message(for: selected)
+        batch.matches.record(isMatch: partial != nil)
+        guard let partial else { return }
         let omitted = layout.indexes.filter {
             new[$0] == .unchanged
                 || readAhead.contains(relation.columns[$0]) && !relation.identity.contains($0)

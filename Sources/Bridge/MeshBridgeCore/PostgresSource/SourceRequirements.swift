@@ -21,16 +21,30 @@ package struct SourceRequirements {
                 "the database \(catalog.quotedDatabase) has no table \(settings.topic)")
         }
         (self.catalog, self.settings, self.table) = (catalog, settings, table)
-        let named = mapping.identityFields.union(settings.columns)
-        if let unknown = named.subtracting(table.columns.map(\.name)).min() {
-            throw BridgeError("\(table.quotedName) has no column '\(unknown)', or it is generated")
-        }
+        try requireColumns(at: mapping.paths)
         checkServer()
         checkPrivileges()
         checkKeys(mapping)
         // This comes last, because publishing a table without a replica identity fails its updates.
         checkPublication()
         guard problems.isEmpty else { throw UnmetRequirements(problems: problems) }
+    }
+
+    private func requireColumns(at paths: [[String]]) throws(BridgeError) {
+        let named: Set<String> = Set(paths.compactMap(\.first) + settings.columns)
+        if let unknown = named.subtracting(table.columns.map(\.name)).min() {
+            throw BridgeError("\(table.quotedName) has no column '\(unknown)', or it is generated")
+        }
+        let selected: [SourceTable.Column] = settings.selection(from: table)
+        for path in paths where !path.isEmpty {
+            guard let column = selected.first(where: { $0.name == path[0] }) else {
+                throw BridgeError("'columns' must include '\(path[0])', which the mapping uses")
+            }
+            guard path.count == 1 || column.isJSON else {
+                throw BridgeError(
+                    "the column '\(path[0])' is not json or jsonb, so it has no field '\(path[1])'")
+            }
+        }
     }
 
     private mutating func require(_ isMet: Bool, _ problem: String, fix: String? = nil) {

@@ -24,6 +24,8 @@ package struct Mapping: Sendable {
     let separator: Unicode.Scalar
     let filter: ValueSelector?
     let deleteWhen: ValueSelector?
+    /// Whether the operator expects that the selectors can exclude everything.
+    package let allowsNoMatch: Bool
     /// The first of these fields that is not null is written. Without any, the whole body is.
     let valuePaths: [FieldPath]
     let empty: EmptyMessage
@@ -35,21 +37,34 @@ package struct Mapping: Sendable {
     }
 
     /// The top-level members of the body on which namespace, site and key depend.
-    package var addressFields: Set<String> {
-        let paths = addressVariables.flatMap { variable -> [[String]] in
+    package var addressFields: Set<String> { Set(addressPaths.compactMap(\.first)) }
+
+    /// The top-level members of the body that `filter` and `delete_when` read.
+    package var conditionFields: Set<String> { Set(conditionPaths.compactMap(\.first)) }
+
+    /// The paths in the body that the address, the selectors and `value` read.
+    var paths: [[String]] { addressPaths + conditionPaths + valuePaths.map(\.names) }
+
+    private var addressPaths: [[String]] {
+        addressVariables.flatMap { variable -> [[String]] in
             switch variable {
             case .json(let path): [path]
-            case .valueField(let path): valuePaths.isEmpty ? [path] : valuePaths.map(\.names)
+            case .valueField(let path):
+                valuePaths.isEmpty ? [path] : valuePaths.map { $0.names + path }
             default: []
             }
         }
-        return Set(paths.compactMap(\.first))
     }
 
-    /// The top-level members of the body that `filter` and `delete_when` read.
-    package var conditionFields: Set<String> {
+    private var conditionPaths: [[String]] {
         let paths: [FieldPath] = [filter, deleteWhen].flatMap { Array($0?.paths ?? []) }
-        return Set(paths.compactMap { ($0.list ?? $0.names).first })
+        return paths.map { ($0.list ?? []) + $0.names }
+    }
+
+    /// Increments are exempt, because adding all messages to one counter is usual.
+    package var constantKeyWarning: String? {
+        guard operation != .increment, let key = key.constant else { return nil }
+        return "every message has the key '\(key)'; a variable needs braces, as in {json.id}"
     }
 
     /// A place that this mapping writes to, for testing permissions. Nil if the scope depends on
@@ -108,7 +123,18 @@ package struct Mapping: Sendable {
     /// Whether a row, which needs to contain only the `conditionFields`, should have a record.
     package func admits(row: [UInt8]) throws(BridgeError) -> Bool {
         if filter == nil, deleteWhen == nil { return true }
-        let parsed = Self.parse(row: row, topic: "")
+        return try admits(Self.parse(row: row, topic: ""))
+    }
+
+    /// Whether the selectors let a message be written. Nil if they do not decide about it.
+    func admits(_ message: Message, ownSource: String) -> Bool? {
+        guard filter != nil || deleteWhen != nil,
+            let parsed = try? ParsedMessage.unwrapping(message, ownSource: ownSource)
+        else { return nil }
+        return try? admits(parsed)
+    }
+
+    private func admits(_ parsed: ParsedMessage) throws(BridgeError) -> Bool {
         if let filter, try !parsed.matches(filter, setting: "filter") { return false }
         guard let deleteWhen else { return true }
         return try !parsed.matches(deleteWhen, setting: "delete_when")

@@ -75,6 +75,20 @@ struct PostgresSchema {
         return created
     }
 
+    /// Returns the JSON of a namespace's first and last rows, which the primary key finds at once.
+    func sampleValues(of namespace: String) throws -> [String] {
+        let ends: [String] = ["ASC", "DESC"].map { order in
+            """
+            (SELECT value FROM \(table(for: namespace))
+            WHERE scope >= $1::text || '@' AND scope < $1::text || 'A'
+            ORDER BY scope \(order), key \(order) LIMIT 100)
+            """
+        }
+        let rows: [[String]] = try connection.query(
+            ends.joined(separator: " UNION "), text: namespace)
+        return rows.map { $0[0] }.filter { !$0.isEmpty }
+    }
+
     /// Throws with the statements that an administrator has to run before the sink can start.
     func check() throws {
         if try holds("current_setting($1::text)::boolean", of: "transaction_read_only") {

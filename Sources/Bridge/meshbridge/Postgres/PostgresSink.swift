@@ -21,6 +21,7 @@ actor PostgresSink: CheckpointingSink {
     private let settings: PostgresSettings
     private let namespaces: [String]
     private let owner: String
+    private var unseenFields: UnseenFields
     private var current: Session?
     private var namespacesWithReportedMisfits: Set<String> = []
     private var isTruncationReported = false
@@ -29,9 +30,11 @@ actor PostgresSink: CheckpointingSink {
         self.settings = settings
         self.namespaces = namespaces
         self.owner = owner
+        unseenFields = UnseenFields(of: settings.columns)
     }
 
     var window: SendWindow { .batch }
+    var warning: String? { unseenFields.warning }
 
     func check() async throws { try await connect().check() }
     func keepAlive() throws { try current.orClosed().progress.requireSameTables() }
@@ -88,6 +91,9 @@ actor PostgresSink: CheckpointingSink {
                 name: schema.table(for: namespace), columns: settings.columns,
                 pipeline: pipeline)
         }
+        for namespace in namespaces where !unseenFields.isEmpty {
+            for json in try schema.sampleValues(of: namespace) { unseenFields.observe(json: json) }
+        }
         return session
     }
 
@@ -112,6 +118,8 @@ actor PostgresSink: CheckpointingSink {
         }
         // An error ends the whole transaction, so nothing is confirmed before this point.
         report.outcomes = outcomes
+        if unseenFields.isEmpty { return }
+        for delivery in deliveries { unseenFields.observe(delivery.event) }
     }
 
     func commit(_ update: FeedProgressUpdate, of progress: FeedProgress) throws {

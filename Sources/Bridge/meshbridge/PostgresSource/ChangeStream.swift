@@ -34,7 +34,7 @@ final class ChangeStream {
     }
 
     /// Waits up to a second. Returns nil while it is still rereading what the checkpoint covers.
-    func next() throws -> Received? {
+    func next(matches: inout MatchTally) throws -> Received? {
         let deadline = ContinuousClock.now + .seconds(1)
         var isDrained = false
         while !isDrained, .now < deadline, !(batch.isFull && cursor.mayEndBatch) {
@@ -49,6 +49,7 @@ final class ChangeStream {
         }
         guard cursor.mayEndBatch else { return nil }
         defer { batch = RowBatch() }
+        matches.add(batch.matches)
         return Received(
             messages: batch.messages, waiting: isDrained || batch.isEmpty ? 0 : 1)
     }

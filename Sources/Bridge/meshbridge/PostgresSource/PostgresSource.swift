@@ -11,10 +11,14 @@ actor PostgresSource: RowSource {
     private enum Phase {
         case disconnected
         case snapshot(TableSnapshot)
+        /// A snapshot was abandoned before its removals, and another follows at this time.
+        case withheld(until: ContinuousClock.Instant)
         case stream(ChangeStream)
     }
 
     private static let inspectionInterval = Duration.seconds(2)
+    /// Each new snapshot also replaces the slot, which bounds the retained WAL.
+    private static let withheldInterval: Duration = .seconds(300)
     /// While only other tables change, the checkpoint is stored after this time or this much WAL.
     private static let idleLimit = (time: Duration.seconds(15), bytes: LSN(1) << 20)
     /// An unread stream delays a shutdown of PostgreSQL, and an unread snapshot holds back `VACUUM`
@@ -34,6 +38,7 @@ actor PostgresSource: RowSource {
     private var phase = Phase.disconnected
     private var checkpoint = ReplicationCheckpoint()
     private var etag: String?
+    private var matches: MatchTally = MatchTally()
     /// The position after the batch that the runner holds.
     private var unacknowledged: ReplicationCheckpoint.Position?
     /// The checkpoints that would show that no other bridge took over while the runner wrote the
@@ -100,11 +105,11 @@ actor PostgresSource: RowSource {
             case .disconnected:
                 phase = .stream(try ChangeStream(database, from: checkpoint.position))
             case .stream(let stream): return try await receive(from: stream)
-            case .snapshot(let snapshot):
-                if let received = try snapshot.next() { return received }
-                try await store(snapshot.position)
-                Log.info(source.name, "the snapshot is complete")
-                phase = .disconnected
+            case .snapshot(let snapshot): return try await receive(from: snapshot)
+            case .withheld(let end):
+                try await Task.sleep(for: .seconds(1))
+                if .now > end { phase = .disconnected }
+                return Received(waiting: 1)
             }
             return Received()
         } catch let reason as SnapshotNeeded {
@@ -129,14 +134,28 @@ actor PostgresSource: RowSource {
             guard try unread > Self.unreadLimit.snapshot || snapshot.blocksOthers() else { return }
             Log.info(source.name, "the snapshot has stalled or blocks a statement; it will restart")
             phase = .disconnected
-        case .disconnected, .snapshot: break
+        case .disconnected, .snapshot, .withheld: break
         case .stream where unread > Self.unreadLimit.stream: phase = .disconnected
         case .stream(let stream): try stream.confirm(checkpoint.position)
         }
     }
 
+    private func receive(from snapshot: TableSnapshot) async throws -> Received {
+        if let objection = snapshot.objection(to: source.mapping) {
+            monitor?.setWarning("no_match", objection)
+            phase = .withheld(until: .now + Self.withheldInterval)
+            return Received(waiting: 1)
+        }
+        if let received = try snapshot.next() { return received }
+        try await store(snapshot.position)
+        Log.info(source.name, "the snapshot is complete")
+        (phase, matches) = (.disconnected, snapshot.matches)
+        return Received()
+    }
+
     private func receive(from stream: ChangeStream) async throws -> Received {
-        let received = try stream.next()
+        let received = try stream.next(matches: &matches)
+        monitor?.setWarning("no_match", matches.warning(for: source.mapping))
         if received?.messages.isEmpty == false {
             stream.cursor.markAttempted()
             try await store(stream.cursor.position)

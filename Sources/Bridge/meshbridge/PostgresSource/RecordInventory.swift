@@ -24,6 +24,8 @@ final class RecordInventory {
             #"CREATE TABLE \#(Self.table) (record text COLLATE "C" PRIMARY KEY, digest text)"#)
     }
 
+    var hadRecords: Bool { !isPerSite.isEmpty }
+
     func drop() throws { try connection.run("DROP TABLE IF EXISTS \(Self.table)") }
     func analyze() throws { try connection.run("ANALYZE \(Self.table)") }
 
@@ -45,7 +47,7 @@ final class RecordInventory {
 
     /// Removes the rows' records from the inventory, and returns the rows that differ from theirs.
     func match(_ rows: [Message]) throws -> [Message] {
-        guard !isPerSite.isEmpty, !rows.isEmpty else { return rows }
+        guard hadRecords, !rows.isEmpty else { return rows }
         let names = rows.map { $0.record.map(name) ?? "" }
         let found = try connection.query(
             "DELETE FROM \(Self.table) WHERE record = ANY ($1::text[]) RETURNING record, digest",

@@ -12,6 +12,7 @@ final class TableSnapshot {
     /// Nil after the last row.
     private var connection: ReplicationConnection?
     private var rowsRead: UInt64 = 0
+    private(set) var matches: MatchTally = .wholeTable
 
     init(_ database: SourceDatabase, inventory: RecordInventory, whileWaiting report: () -> Void)
         throws
@@ -38,6 +39,12 @@ final class TableSnapshot {
 
     var isReading: Bool { connection != nil }
 
+    /// Why the removals must not follow: they would delete every record of a table that has rows.
+    func objection(to mapping: Mapping) -> String? {
+        guard !isReading, inventory.hadRecords else { return nil }
+        return matches.warning(for: mapping).map { "the old records are kept, because \($0)" }
+    }
+
     /// Whether a statement such as `ALTER TABLE` waits for the snapshot.
     func blocksOthers() throws -> Bool {
         try connection.map { try database.isBlocked(by: $0.processID) } ?? false
@@ -57,7 +64,9 @@ final class TableSnapshot {
                 throw BridgeError("PostgreSQL sent a row that does not match its table")
             }
             rowsRead += 1
-            if let message = mapper.message(for: row) { batch.add(message) }
+            let message: Message? = mapper.message(for: row)
+            matches.record(isMatch: message?.key != nil)
+            if let message { batch.add(message) }
         }
         let waiting = max(mapper.table.estimatedRows, rowsRead + 1) - rowsRead
         return Received(messages: try inventory.match(batch.messages), waiting: waiting)

@@ -11,6 +11,7 @@ struct IntakeDriver {
     private static let clockTick = Duration.milliseconds(1)
 
     private var intake: Intake
+    private var matches: MatchTally = MatchTally()
     private let mapper: MessageMapper
     private let writer: MessageWriter
     private let letters: DeadLetters<Message>
@@ -34,6 +35,12 @@ struct IntakeDriver {
             try await persist(connection) {
                 try await letters.supersede(subjects: received.supersededTopics)
             }
+        }
+        // A row source has applied its selectors already, and keeps its own tally.
+        if mapper.rows == nil {
+            matches.record(
+                received.messages, mapping: mapper.mapping, ownSource: mapper.identity.eventSource)
+            monitor.setWarning("no_match", matches.warning(for: mapper.mapping))
         }
         intake.hold(received.messages, mapping: mapper.write)
         defer { monitor.setBlocking(nil, subject: nil) }

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Notices selectors that exclude everything, which usually means a misspelt field or value.
+package struct MatchTally: Sendable {
+    /// Fewer exclusions at the start of a stream are no sign of a mistake.
+    private static let missesMin: Int = 20
+
+    private var misses: Int = 0
+    private var hasMatch: Bool = false
+    private var coversTable: Bool = false
+
+    package init() {}
+
+    /// A tally for all rows of a table, which is conclusive at any size.
+    package static var wholeTable: MatchTally {
+        var tally: MatchTally = MatchTally()
+        tally.coversTable = true
+        return tally
+    }
+
+    package mutating func record(isMatch: Bool) {
+        if isMatch { hasMatch = true } else { misses += 1 }
+    }
+
+    /// Messages are parsed only until the first match.
+    package mutating func record(_ messages: [Message], mapping: Mapping, ownSource: String) {
+        for message in messages where !hasMatch && !mapping.allowsNoMatch {
+            guard let isMatch = mapping.admits(message, ownSource: ownSource) else { continue }
+            record(isMatch: isMatch)
+        }
+    }
+
+    package mutating func add(_ other: MatchTally) {
+        // An empty table says nothing about the rows to come.
+        coversTable = coversTable && misses > 0
+        misses += other.misses
+        hasMatch = hasMatch || other.hasMatch
+    }
+
+    package func warning(for mapping: Mapping) -> String? {
+        guard !hasMatch, !mapping.allowsNoMatch, misses >= (coversTable ? 1 : Self.missesMin)
+        else { return nil }
+        let subject: String =
+            coversTable ? "every row of the table" : "all \(misses) messages since the start"
+        return "the mapping has excluded \(subject); check the fields, values and types in "
+            + "'filter', 'delete_when' and the templates, or set 'allow_no_match: true'"
+    }
+}

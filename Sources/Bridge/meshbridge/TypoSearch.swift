@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import MeshClient
+
+/// Compares the names in a connector's settings with what the mesh holds, for `check`.
+///
+/// It only warns, because a site or a field may be yet to come.
+struct TypoSearch {
+    /// The search stops after the page that reaches this number of a namespace's events.
+    private static let sampleSize: Int = 1000
+
+    let mesh: MeshSession
+    let ownSite: String
+
+    func warning(aboutSites names: [String]) async -> String? {
+        let others: Set<String> = Set(names).subtracting([ownSite])
+        if others.isEmpty { return nil }
+        do {
+            let view: SitesView = try await mesh.site.ask { try await $0.sites() }
+            let unknown: [String] = others.subtracting(view.sites.map(\.site)).sorted()
+            if unknown.isEmpty { return nil }
+            let doubt: String = view.missing?.first.map { ", but \($0.message)" } ?? ""
+            return "the server knows no site '\(unknown.joined(separator: "' or '"))'\(doubt)"
+        } catch { return "cannot list the sites: \(describe(error))" }
+    }
+
+    func warning(aboutColumnsOf sink: SinkSettings) async -> String? {
+        guard case .postgres(let target) = sink.target else { return nil }
+        var fields: UnseenFields = UnseenFields(of: target.columns)
+        do {
+            for namespace in sink.filter.namespaces where !fields.isEmpty {
+                let request: FeedRequest = sink.filter.currentRecords(of: namespace)
+                var count: Int = 0
+                for try await page in try await mesh.site.ask({ try await $0.feed(request) }) {
+                    for event in page.events { fields.observe(event) }
+                    count += page.events.count
+                    if count >= Self.sampleSize || page.missing?.isEmpty == false { break }
+                }
+            }
+        } catch { return "cannot compare the columns with the records: \(describe(error))" }
+        return fields.warning
+    }
+}
