@@ -34,8 +34,10 @@ struct ConnectorScan: Sendable {
 
     /// Blocks on the disk.
     mutating func step(in store: Store, servers: [Certificate], clock: NodeClock) {
-        // A failing store has its own issues, which an error here would hide.
-        guard let namespaces = try? ConnectorRecord.namespaces(in: store) else { return }
+        let namespaces: [String]? = Self.attempt(in: store) {
+            try ConnectorRecord.namespaces(in: store)
+        }
+        guard let namespaces else { return }
         let own: Certificate = store.fleet.certificate
         for namespace in namespaces {
             let scope = Scope(namespace: namespace, audience: .site(store.appSite))
@@ -69,10 +71,22 @@ struct ConnectorScan: Sendable {
         guard let site = scope.siteName, store.fleet.certificate.allows(.read, scope) else {
             return histories[scope] = nil
         }
-        // A scope that is being repaired keeps its last facts, and the repair has its own issue.
-        guard let records = try? ConnectorRecord.all(in: scope, of: store) else { return }
+        let records: [ConnectorRecord]? = Self.attempt(in: store) {
+            try ConnectorRecord.all(in: scope, of: store)
+        }
+        guard let records else { return }
         guard !records.isEmpty else { return histories[scope] = nil }
         histories[scope, default: ConnectorHistory()].observe(
             records, site: site, namespace: scope.namespace, now: now)
+    }
+
+    /// Reports an error instead of throwing it, which would hide the server's other health facts.
+    private static func attempt<Value>(in store: Store, _ read: () throws -> Value) -> Value? {
+        do { return try read() } catch StoreError.repairing {
+            // The scope keeps its last facts, and the repair has its own issue.
+        } catch {
+            store.report(operation: "read the status of the connectors", error: error)
+        }
+        return nil
     }
 }
