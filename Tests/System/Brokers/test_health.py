@@ -137,6 +137,7 @@ class Fleet(unittest.TestCase):
             return codes(self.shop) == codes(self.centre, "peers") == ["connector_silent", "connector_failing"]
 
         eventually(is_shown, "both issues", 120)
+        self.assertRegex(self.shop.ctl("bridge", "status", check=False).stdout, "b/out +sink +webhook +stale")
 
     def test_only_sinks_that_may_have_the_key_hold_an_erasure(self):
         def selection(namespace, *sites, former=()):

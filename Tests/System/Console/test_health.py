@@ -138,7 +138,8 @@ class Health(ConsoleTest):
             self.addCleanup(self.centre.http, "DELETE", path)
         rows = json.loads(self.centre.ctl("bridge", "status", "-o", "json", check=False).stdout)["connectors"]
         found = [(row["connector"], problem["kind"]) for row in rows for problem in row["problems"]]
-        self.assertCountEqual(found, [(kind, kind) for kind in cases])
+        # meshctl uses the time at which the server stored a report, which the console's query lacks.
+        self.assertCountEqual(found, [(kind, kind) for kind in cases if kind != "stale"])
         self.open(self.centre, self.operator)
         self.see("Standby", "7 entries expired", "The connector gap has missed some data")
         for name in [*cases, "well"]:

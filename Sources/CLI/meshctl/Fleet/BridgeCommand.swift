@@ -24,21 +24,33 @@ struct BridgeCommand: AsyncParsableCommand {
         func records<Value: Decodable>(_ prefix: String, as type: Value.Type) async throws
             -> [Value]
         {
-            var values: [Value] = []
+            try await datedRecords(prefix, as: type).map { $0.value }
+        }
+
+        private func datedRecords<Value: Decodable>(_ prefix: String, as type: Value.Type)
+            async throws -> [(value: Value, writtenMs: UInt64)]
+        {
+            var values: [(value: Value, writtenMs: UInt64)] = []
             try await connection.client().forEachPage(of: namespace, prefix: prefix, site: site) {
                 for record in $0 {
                     guard let value = try? MeshJSON.decode(type, from: record.body) else {
                         Console.complain("! \(record.key) is not a record of meshbridge")
                         continue
                     }
-                    values.append(value)
+                    values.append((value, record.writtenMs))
                 }
             }
             return values
         }
 
+        /// Each has the time at which a server stored it, because the bridge's clock may be wrong.
         func statuses() async throws -> [ConnectorStatus] {
-            try await records(ConnectorKeys.statusPrefix, as: ConnectorStatus.self)
+            try await datedRecords(ConnectorKeys.statusPrefix, as: ConnectorStatus.self).map {
+                record in
+                var status: ConnectorStatus = record.value
+                status.updatedMs = record.writtenMs
+                return status
+            }
         }
     }
 

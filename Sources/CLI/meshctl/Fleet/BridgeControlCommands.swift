@@ -3,8 +3,25 @@
 import ArgumentParser
 import MeshClient
 
+/// A command that sends a request to one connector.
+protocol ConnectorRequestCommand: AsyncParsableCommand {
+    var sender: BridgeCommand.RequestSender { get }
+    var name: BridgeCommand.ConnectorName { get }
+
+    /// - Parameter status: the last report of a connector that accepts requests.
+    func run(on status: ConnectorStatus) async throws
+}
+
+extension ConnectorRequestCommand {
+    func run() async throws {
+        let status: ConnectorStatus = try await name.status(at: sender.location)
+        try status.requireRequests()
+        try await run(on: status)
+    }
+}
+
 extension BridgeCommand {
-    struct Pause: AsyncParsableCommand {
+    struct Pause: ConnectorRequestCommand {
         static let configuration = CommandConfiguration(
             abstract: "Stop a connector from delivering until it is resumed.",
             discussion: """
@@ -17,13 +34,12 @@ extension BridgeCommand {
         @OptionGroup var sender: RequestSender
         @OptionGroup var name: ConnectorName
 
-        func run() async throws {
-            let status = try await name.status(at: sender.location)
+        func run(on status: ConnectorStatus) async throws {
             try await sender.send(.pause, to: status, done: "is paused")
         }
     }
 
-    struct Resume: AsyncParsableCommand {
+    struct Resume: ConnectorRequestCommand {
         static let configuration = CommandConfiguration(
             abstract: "Let a paused connector continue.",
             discussion: """
@@ -36,13 +52,12 @@ extension BridgeCommand {
         @OptionGroup var sender: RequestSender
         @OptionGroup var name: ConnectorName
 
-        func run() async throws {
-            let status = try await name.status(at: sender.location)
+        func run(on status: ConnectorStatus) async throws {
             try await sender.send(.resume, to: status, done: "has resumed")
         }
     }
 
-    struct Skip: AsyncParsableCommand {
+    struct Skip: ConnectorRequestCommand {
         static let configuration = CommandConfiguration(
             abstract: "Turn the event that blocks a connector into a dead letter.",
             discussion: """
@@ -56,9 +71,7 @@ extension BridgeCommand {
         @OptionGroup var name: ConnectorName
         @Argument(help: "Skip only if the blocking event has this id.") var id: String?
 
-        func run() async throws {
-            let status = try await name.status(at: sender.location)
-            try status.requireRequests()
+        func run(on status: ConnectorStatus) async throws {
             guard let blocking = status.blocking, id == nil || id == blocking.id else {
                 throw Failure("\(status.name) is not blocked by \(id ?? "an event")", code: 4)
             }
@@ -67,7 +80,7 @@ extension BridgeCommand {
         }
     }
 
-    struct Acknowledge: AsyncParsableCommand {
+    struct Acknowledge: ConnectorRequestCommand {
         static let configuration = CommandConfiguration(
             abstract: "Clear a gap from a connector's status.",
             discussion: """
@@ -80,9 +93,7 @@ extension BridgeCommand {
         @OptionGroup var sender: RequestSender
         @OptionGroup var name: ConnectorName
 
-        func run() async throws {
-            let status = try await name.status(at: sender.location)
-            try status.requireRequests()
+        func run(on status: ConnectorStatus) async throws {
             guard let gap = status.gap else {
                 return Console.line("\(status.name) has reported no gap")
             }

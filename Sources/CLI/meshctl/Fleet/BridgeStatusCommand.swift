@@ -108,7 +108,10 @@ private struct ConnectorRow: Encodable {
             }
         }
         if let blocking = status.blocking, status.state == .retrying {
-            notes.append("blocked by \(blocking.label); see 'meshctl bridge skip'")
+            // Only a refusal blames an event. Any other failure may be the target's own.
+            let isRefused: Bool = status.pausedBy == .connector && !status.isStale(nowMs: nowMs)
+            let advice: String = "; if the event itself is at fault, see 'meshctl bridge skip'"
+            notes.append("waiting at \(blocking.label)" + (isRefused ? advice : ""))
         }
         if status.state == .standby, status.pausedBy != nil {
             notes.append("it will be paused when it takes over")
