@@ -3,6 +3,12 @@
 /// A failure with a message for the operator.
 package struct BridgeError: Error, Equatable, CustomStringConvertible {
     package let description: String
+    /// Whether the target could not be reached at all, so that no event can be the cause.
+    package let isOutage: Bool
 
-    package init(_ description: String) { self.description = description }
+    package init(_ description: String) { self.init(description, isOutage: false) }
+
+    package init(_ description: String, isOutage: Bool) {
+        (self.description, self.isOutage) = (description, isOutage)
+    }
 }

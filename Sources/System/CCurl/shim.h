@@ -19,6 +19,13 @@ static inline CURLMcode curl_keep_connections(CURLM *multi, long count) {
     return curl_multi_setopt(multi, CURLMOPT_MAXCONNECTS, count);
 }
 
+// The result is 0 if no request was sent.
+static inline long curl_request_size(CURL *easy) {
+    long size = 0;
+    curl_easy_getinfo(easy, CURLINFO_REQUEST_SIZE, &size);
+    return size;
+}
+
 // The result is 0 until a status line has arrived.
 static inline long curl_response_status(CURL *easy) {
     long status = 0;

@@ -26,6 +26,20 @@ package struct SendReport: Sendable {
         outcomes.contains { if case .refused = $0 { true } else { false } }
     }
 
+    /// Removes each delivery's key from the reason why it was deferred or halted.
+    package mutating func redactKeys(of deliveries: [Delivery]) {
+        for index in outcomes.indices.prefix(deliveries.count) {
+            switch outcomes[index] {
+            case .deferred(let reason, let delay):
+                let redacted: String = KeyRedaction(deliveries[index].event).applied(to: reason)
+                outcomes[index] = .deferred(redacted, retryAfter: delay)
+            case .halted(let reason):
+                outcomes[index] = .halted(KeyRedaction(deliveries[index].event).applied(to: reason))
+            case .confirmed, .refused, nil: break
+            }
+        }
+    }
+
     /// Whether the target confirmed or refused anything.
     package var hasProgress: Bool { outcomes.contains(.confirmed) || hasRefusal }
 }

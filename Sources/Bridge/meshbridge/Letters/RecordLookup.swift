@@ -39,7 +39,8 @@ extension MeshSession {
         return ReplayHistory.State(etag: etag, writtenMs: found.last?.writtenMs ?? .max)
     }
 
-    private func events(of request: FeedRequest, where isWanted: @Sendable (FeedEvent) -> Bool)
+    /// Reads the feed to its end. The request must not follow it.
+    func events(of request: FeedRequest, where isWanted: @Sendable (FeedEvent) -> Bool)
         async throws -> [FeedEvent]
     {
         try await site.ask { client in

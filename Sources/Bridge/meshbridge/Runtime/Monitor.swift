@@ -17,6 +17,8 @@ final class Monitor: Sendable {
         var site: [ConnectorStatus] = []
         /// Why the feed lacks some sites.
         fileprivate var missing: String?
+        /// Why the server delays some events.
+        fileprivate var delay: String?
         fileprivate var oldest: ContinuousClock.Instant?
         fileprivate var lastFailure: ContinuousClock.Instant?
         fileprivate var hasNewControls = false
@@ -84,8 +86,8 @@ final class Monitor: Sendable {
 
     func markRunning(events: Int = 0) {
         state.withLock { $0.events += UInt64(events) }
-        let missing = state.withLock(\.missing)
-        enter(missing == nil ? .running : .retrying, as: .active, error: missing)
+        let cause: String? = state.withLock { $0.missing ?? $0.delay }
+        enter(cause == nil ? .running : .retrying, as: .active, error: cause)
     }
 
     /// Reports back-pressure, or a retry on an open connection.
@@ -101,6 +103,9 @@ final class Monitor: Sendable {
     func setMissing(_ ranges: [MissingRange]) {
         state.withLock { $0.missing = ranges.first?.message }
     }
+
+    /// A sink whose server delays events counts as retrying, from the next `markRunning`.
+    func setDelay(_ reason: String?) { state.withLock { $0.delay = reason } }
 
     func setLag(events: UInt64, age: Duration?) {
         state.withLock {

@@ -28,6 +28,7 @@ actor SinkConnection {
         isOpen = true
         try await closingOnError { try await sink.open() }
         monitor.markConnected()
+        monitor.setWarning("settings", await sink.warning)
     }
 
     func close() async {
@@ -43,13 +44,25 @@ actor SinkConnection {
     }
 
     /// Returns the outcomes, and the error that closed the connection, if any.
+    ///
+    /// Only a refusal can name a key, because it goes into a dead letter, which an erasure removes.
     func send(_ deliveries: [Delivery]) async -> (report: SendReport, failure: (any Error)?) {
         var report = SendReport(count: deliveries.count)
+        var failure: (any Error)?
         do {
             try await open()
             try await closingOnError { try await sink.send(deliveries, report: &report) }
-            return (report, nil)
-        } catch { return (report, error) }
+            monitor.setWarning("settings", await sink.warning)
+        } catch { failure = Self.redactingKeys(of: deliveries, in: error) }
+        report.redactKeys(of: deliveries)
+        return (report, failure)
+    }
+
+    private static func redactingKeys(of deliveries: [Delivery], in error: any Error) -> any Error {
+        if error is Standby || error is CancellationError || error.isTargetOutage { return error }
+        let text: String = describe(error)
+        let redacted: String = deliveries.reduce(text) { KeyRedaction($1.event).applied(to: $0) }
+        return redacted == text ? error : BridgeError(redacted)
     }
 
     /// Nil unless the sink is checkpointing.
@@ -83,4 +96,8 @@ actor SinkConnection {
         try await monitor.reportGap(gap.description)
         unreportedGap = nil
     }
+}
+
+extension Error {
+    var isTargetOutage: Bool { (self as? BridgeError)?.isOutage == true }
 }

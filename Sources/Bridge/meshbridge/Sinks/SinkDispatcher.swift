@@ -24,6 +24,10 @@ actor SinkDispatcher {
     private var filed: Set<String> = []
     /// The event that the status names as blocking.
     private var shown: Delivery?
+    /// The id of the delivery at which the last call failed although the target was reachable.
+    private var failedID: String?
+    /// The latest refusals, one of which a pause quotes.
+    private var refusals: [(reason: String, key: KeyRedaction)] = []
     private var isWaitShown = false
     /// Whether the previous call on this connection had a refusal.
     private var followsRefusal: Bool = false
@@ -56,6 +60,15 @@ actor SinkDispatcher {
         filed = []
         for delivery in queue.redeemed { try await letters.store.remove(delivery.event.letterID) }
         queue.load([])
+    }
+
+    /// Opens the connection if necessary. No event blocks a sink whose target is down.
+    func connect() async throws {
+        do { try await connection.open() } catch {
+            failedID = nil
+            clearStall()
+            throw error
+        }
     }
 
     /// Keeps the connection alive between batches.
@@ -116,12 +129,14 @@ actor SinkDispatcher {
         }
         guard queue.pauseReason != announcedPause else { return }
         announcedPause = queue.pauseReason
-        if let announcedPause { monitor.pause(announcedPause) } else { monitor.endPause() }
+        guard let reason = announcedPause else { return monitor.endPause() }
+        let quoted: KeyRedaction? = refusals.last { reason.hasSuffix($0.reason) }?.key
+        monitor.pause(quoted?.applied(to: reason) ?? reason)
     }
 
     private func send() async throws {
         if shown != nil, announcedPause != nil { await renewCredentials() }
-        try await connection.open()
+        try await connect()
         if await !letters.containsAll(queue.recallable) { queue.forgetLetters() }
         if let since = unscreenedSince, now - since >= Self.screenInterval {
             unscreenedSince = nil
@@ -130,13 +145,17 @@ actor SinkDispatcher {
             guard case .send = queue.step(at: now) else { return }
         }
         let window = await connection.window
-        let (report, failure) = await connection.send(queue.beginSend(window))
+        let sent: [Delivery] = queue.beginSend(window)
+        let (report, failure) = await connection.send(sent)
+        noteRefusals(in: report, of: sent)
         let isDeferred = report.outcomes.contains { if case .deferred = $0 { true } else { false } }
         if isDeferred, failure == nil { monitor.countFailure() }
         // The outcomes may belong to a transaction that was rolled back.
         let isVoid = failure != nil && connection.isCheckpointing
         queue.finishSend(
             isVoid ? SendReport(count: 0) : report, at: now, jitter: .random(in: 0...1))
+        let hasFailed: Bool = failure.map { !$0.isTargetOutage } ?? isDeferred
+        failedID = hasFailed ? queue.blocking?.id : nil
         let hasProgress = !isVoid && report.hasProgress
         if hasProgress {
             unscreenedSince = nil
@@ -158,6 +177,14 @@ actor SinkDispatcher {
         Log.warning(monitor.name, "reconnecting: \(describe(failure))")
     }
 
+    private func noteRefusals(in report: SendReport, of sent: [Delivery]) {
+        for (index, outcome) in zip(sent.indices, report.outcomes) {
+            guard case .refused(let reason) = outcome else { continue }
+            refusals.append((reason, KeyRedaction(sent[index].event)))
+        }
+        refusals.removeFirst(max(0, refusals.count - PageBatch.eventsMax))
+    }
+
     private func wait(_ delay: Duration) async throws {
         noteStall()
         if let (reason, since) = queue.deferral, now - since >= Self.deferralGrace {
@@ -165,6 +192,7 @@ actor SinkDispatcher {
             isWaitShown = true
         }
         try await connection.releaseLocks()
+        try await connect()
         try await connection.keepAlive()
         await progress.saveIfDue()
         await letters.maintain()
@@ -182,8 +210,8 @@ actor SinkDispatcher {
     }
 
     private func noteStall() {
-        shown = queue.blocking
-        monitor.setBlocking(shown?.event.id, subject: shown?.partitionKey)
+        shown = queue.pauseReason != nil || queue.blocking?.id == failedID ? queue.blocking : nil
+        monitor.setBlocking(shown?.event.id, subject: nil)
         unscreenedSince = unscreenedSince ?? now
     }
 

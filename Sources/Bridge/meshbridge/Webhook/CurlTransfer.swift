@@ -73,7 +73,8 @@ final class CurlTransfer {
         let isBrief =
             errorText[0] == 0 || [CURLE_COULDNT_CONNECT, CURLE_OPERATION_TIMEDOUT].contains(code)
         let text = isBrief ? String(cString: curl_easy_strerror(code)) : String(cString: errorText)
-        return BridgeError("cannot reach the webhook: \(text)")
+        return BridgeError(
+            "cannot reach the webhook: \(text)", isOutage: curl_request_size(handle) == 0)
     }
 
     /// Nil until a final status has arrived. An error after that does not void the response.

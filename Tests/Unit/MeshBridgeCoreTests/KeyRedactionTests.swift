@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import Testing
+
+struct KeyRedactionTests {
+    @Test(arguments: [
+        ["a/zoë b", "no a/zoë b, a/zoë b", "no <7>, <7>"],
+        ["a/zoë b", "GET /x?k=a%2Fzo%c3%ab+b", "GET /x?k=<7>"],
+        ["a/zoë b", #"{"k":"a\/zo\u00eb b"}"#, #"{"k":"<7>"}"#],
+        ["o'neil", "'o''neil'", "'<7>'"],
+        ["50%25", "50%25 or 50%2525", "<7> or <7>"],
+        ["ted@example", "unknown: ted@ex…", "unknown: <7>…"],
+        ["ted", "rejected all%2Fted", "rejected all%2F<7>"],
+        ["a", "a queue is full", "a queue is full"],
+    ])
+    func replacesEachSpellingOfTheKey(example: [String]) {
+        #expect(KeyRedaction(key: example[0], id: "7").applied(to: example[1]) == example[2])
+    }
+}
