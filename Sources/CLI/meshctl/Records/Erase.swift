@@ -95,9 +95,9 @@ struct Erase: AsyncParsableCommand {
                     "\(sink.name) no longer delivers \(view.scope); erase at its target")
             }
             for sink in view.connectors ?? [] where sink.state == "done" {
+                let outcome: String = await Self.outcome(at: sink, client)
                 Console.complain(
-                    "\(sink.name) has delivered the erasure for \(view.scope); a broker or its consumers may still hold the value"
-                )
+                    "\(sink.name) has delivered the erasure for \(view.scope); \(outcome)")
             }
             let servers = view.servers ?? []
             former.formUnion(servers.filter { $0.state == "former" }.map(\.name))
@@ -109,6 +109,21 @@ struct Erase: AsyncParsableCommand {
         Console.complain(
             "the erasure cannot reach these former servers, so wipe their disks: \(former.sorted().joined(separator: ", "))"
         )
+    }
+
+    /// The sink's type is unknown if its bridge uses another namespace, or the token cannot read it.
+    private static func outcome(at sink: ErasureView.Connector, _ client: NodeClient) async
+        -> String
+    {
+        let site = String(sink.name.prefix { $0 != "/" })
+        let key: String =
+            ConnectorKeys.statusPrefix + String(sink.name.dropFirst(site.count).dropFirst())
+        guard let value = try? await client.value(ConnectorKeys.defaultNamespace, key, site: site),
+            let status = try? MeshJSON.decode(ConnectorStatus.self, from: Data(value.body))
+        else { return Erasures.deliveryCaveat }
+        return status.type == "postgres"
+            ? "its rows are deleted, but PostgreSQL may keep the bytes until it is vacuumed"
+            : "its target or the consumers behind it may still hold the value"
     }
 
     private func preview(_ client: NodeClient) async throws -> [Draft] {

@@ -87,8 +87,11 @@ struct Erasures: AsyncParsableCommand {
         }
     }
 
+    static let deliveryCaveat: String =
+        "unless the target is PostgreSQL, it or its consumers may still hold the value"
+
     private static let sinkNotes = [
-        "done": "delivered; a broker or its consumers may still hold the value",
+        "done": "delivered; \(deliveryCaveat)",
         "pending": "its target has not confirmed; see 'meshctl bridge status'",
         "refused": "the erasure was refused or skipped; replay its dead letter",
         "too_old": "upgrade meshbridge",
