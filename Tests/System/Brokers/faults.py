@@ -2,6 +2,7 @@
 """The everyday faults of targets, which every sink and source survives. Mix these classes into a suite."""
 
 import json
+import re
 from datetime import datetime
 from hashlib import blake2b
 
@@ -167,6 +168,51 @@ class SinkFaults:
         self.first.ctl("erase", namespace, key, "--yes", f"--keys={self.mesh.keys}")
         path = f"/v1/records/{namespace}/{key}"
         eventually(lambda: all(s.http("GET", path).status == 404 for s in self.servers), "the erasure")
+
+
+class StorageFaults:
+    """For the sinks among SinkFaults whose target stores the values."""
+
+    def other_place(self):
+        """The settings that move the sink to another table, subject or topic."""
+        raise NotImplementedError
+
+    def erasure_states(self):
+        """The states of the connectors for each erasure of this test, the oldest first."""
+        listed = self.first.admin("GET", "/v1/erasures").json()["erasures"]
+        own = sorted((e["before_ms"], e["id"]) for e in listed if e["scope"].startswith(f"{self.name}@"))
+        views = [self.first.admin("GET", f"/v1/erasures/{erasure}").json() for _, erasure in own]
+        return [sorted(connector["state"] for connector in view.get("connectors", [])) for view in views]
+
+    def reload(self, bridge, **sinks):
+        bridge.settings["sinks"] = sinks
+        bridge.file.write_text(json.dumps(bridge.settings))
+        self.first.ctl("bridge", "reload", self.name)
+
+    def forget_as_advised(self, bridge):
+        self.first.ctl(*re.findall("then run: meshctl (.*)", bridge.logs[-1].read_text())[-1].split())
+
+    def test_erasure_waits_for_an_earlier_place_and_reaches_it_when_the_sink_returns(self):
+        people = self.namespace(self.name, "log")
+        self.append(people, ["person/early", "person/erased", "person/kept"])
+        sink = self.erasable_sink(people)
+        bridge = self.bridge(sinks={"out": sink})
+        bridge.start()
+        self.erase(people, "person/early")
+        self.assert_becomes(self.retained_keys, {"person/erased", "person/kept"})
+        self.assert_becomes(self.erasure_states, [["done"]])
+        self.reload(bridge, out=sink | self.other_place())
+        self.erase(people, "person/erased")
+        self.assert_becomes(self.erasure_states, [["done", "done"], ["done", "pending"]])
+        self.assertIn("person/erased", self.retained_keys())
+        self.assertIn("erasures no longer reach the", self.first.ctl("bridge", "status", check=False).stdout)
+        bridge.stop()
+        bridge.settings["sinks"] = {"out": sink}
+        bridge.start()
+        self.assert_becomes(self.erasure_states, [["done", "done"]] * 2)
+        self.assertEqual(self.retained_keys(), {"person/kept"})
+        self.forget_as_advised(bridge)
+        self.assertEqual(self.erasure_states(), [["done"]] * 2)
 
 
 class SourceFaults:

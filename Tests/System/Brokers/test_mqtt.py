@@ -27,7 +27,7 @@ class MosquittoWithACL(Mosquitto):
         return command
 
 
-class MQTTTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, unittest.TestCase):
+class MQTTTests(faults.SinkFaults, faults.StorageFaults, faults.SourceFaults, suite.SourceSuite, unittest.TestCase):
     @classmethod
     def start_target(cls):
         cls.server = MosquittoWithACL(cls.sandbox, cls.tls)
@@ -118,6 +118,9 @@ class MQTTTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, unitt
 
     def erasable_sink(self, *namespaces):
         return self.sink(*namespaces) | {"retain": True}
+
+    def other_place(self):
+        return {"topic": f"{self.name}/other/{{key}}"}
 
     def retained_keys(self):
         """What a new subscriber receives."""

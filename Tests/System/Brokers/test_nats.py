@@ -35,7 +35,14 @@ class ConfiguredServer(NatsServer):
         return [super().command()[0], "-a", "127.0.0.1", "-p", str(self.port), "-c", self.file]
 
 
-class NatsTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, suite.ExactlyOnceSuite, unittest.TestCase):
+class NatsTests(
+    faults.SinkFaults,
+    faults.StorageFaults,
+    faults.SourceFaults,
+    suite.SourceSuite,
+    suite.ExactlyOnceSuite,
+    unittest.TestCase,
+):
     @classmethod
     def start_target(cls):
         cls.server = NatsServer(cls.sandbox, cls.tls)
@@ -143,6 +150,9 @@ class NatsTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, suite
             ]
 
         return self.jetstream(read)
+
+    def other_place(self):
+        return {"subject": f"{self.name}.other.{{key}}"}
 
     def retained_keys(self):
         return {key for _, key, _ in self.stored_changes()}

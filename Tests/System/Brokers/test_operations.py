@@ -87,7 +87,7 @@ class OperationsTests(WebhookFixture, unittest.TestCase):
         self.put(self.name, "next", 2)
         eventually(lambda: self.status("out").get("blocking"), "the blocking event")
         self.ctl("skip", self.out, "another-id", code=4)
-        self.assertIn("poison", self.ctl("skip", self.out))
+        self.assertIn(self.status("out")["blocking"]["id"], self.ctl("skip", self.out))
         self.assert_becomes(self.state, {"next": 2})
         self.assertIn("poison", self.dead_letters("out", 1)[0]["subject"])
 
@@ -159,7 +159,8 @@ class OperationsTests(WebhookFixture, unittest.TestCase):
         }
         bridge.file.write_text(json.dumps(bridge.settings))
         self.ctl("reload", self.name)
-        self.assert_becomes(lambda: [row["connector"] for row in self.rows()], ["added", "changed", "out"])
+        states = {"added": "running", "changed": "running", "out": "running", "removed": "stopped"}
+        self.assert_becomes(lambda: {row["connector"]: row["state"] for row in self.rows()}, states)
         self.assert_becomes(lambda: [event.key for event in self.events()], list("aaabb"))
         self.assertEqual(bridge.logs[-1].read_text().count("out: running"), 1)
 

@@ -54,7 +54,9 @@ class PostgresFixture(suite.Fixture):
         return bridge
 
 
-class PostgresTests(PostgresFixture, faults.SinkFaults, suite.ExactlyOnceSuite, unittest.TestCase):
+class PostgresTests(
+    PostgresFixture, faults.SinkFaults, faults.StorageFaults, suite.ExactlyOnceSuite, unittest.TestCase
+):
     def events(self):
         rows = self.rows("id, namespace, key, value, raw, content_type", order="xmin::text::bigint, ctid")
         return [
@@ -122,6 +124,36 @@ class PostgresTests(PostgresFixture, faults.SinkFaults, suite.ExactlyOnceSuite, 
         bridge.start()
         self.assert_delivered(bridge, keys)
         self.assertEqual(self.rows("xmin::text")[: len(versions)], versions)
+
+    def other_place(self):
+        return {"table": "other"}
+
+    def test_removed_sink_holds_erasures_until_it_is_forgotten(self):
+        people = self.namespace(self.name, "log")
+        self.append(people, ["before", "after"])
+        sink = self.sink(people)
+        kept = sink | self.other_place()
+        bridge = self.start_sinks(out=sink, kept=kept)
+        self.assert_becomes(self.retained_keys, {"before", "after"})
+        eventually(lambda: self.status("out"), "the first report")
+        self.first.ctl("bridge", "pause", f"{self.name}/out")
+        self.erase(people, "before")
+        self.reload(bridge, kept=kept)
+        eventually(lambda: "was removed" in str(self.status("out").get("error")), "the removal")
+        self.erase(people, "after")
+        self.assert_becomes(self.erasure_states, [["done", "pending"]] * 2)
+        self.assertEqual(self.first.ctl("erasures", check=False).returncode, 2)
+        self.forget_as_advised(bridge)
+        self.assertEqual(self.erasure_states(), [["done"]] * 2)
+
+    def test_erase_says_that_the_rows_are_deleted(self):
+        self.put(self.namespace(self.name, "log"), "person", 1)
+        self.start_sinks(out=self.sink(self.name))
+        eventually(lambda: self.status("out"), "the first report")
+        result = self.first.ctl("erase", self.name, "person", "--yes", "--wait=50", f"--keys={self.mesh.keys}")
+        self.assertIn("its rows are deleted", result.stderr)
+        self.assertNotIn("may still hold", result.stderr)
+        self.assertEqual(self.rows("key"), [])
 
     def test_missed_erasure_spares_a_later_entry_of_the_key(self):
         orders = self.namespace(self.name, "log")

@@ -127,6 +127,20 @@ class PostgresSourceTests(suite.Fixture, unittest.TestCase):
         self.assertEqual(records["1"]["text"].replace('"id":1', '"id":2'), records["2"]["text"])
         self.assert_streamed()
 
+    def test_removal_logs_how_to_drop_the_slot(self):
+        self.create()
+        self.follow()
+        slot = self.slot("slot_name")
+        self.runner.stop()
+        self.runner.settings["sources"] = {"renamed": self.source}
+        self.runner.start()
+        advice = f"SELECT pg_drop_replication_slot('{slot}');"
+        eventually(lambda: advice in self.log(), "the advice after a restart")
+        self.runner.process.send_signal(signal.SIGHUP)
+        eventually(lambda: "in: retired" in self.log(), "the retirement")
+        self.assertEqual(self.log().count(advice), 2)
+        self.sql(advice)
+
     def test_changes_and_a_transaction_larger_than_a_batch(self):
         self.create()
         self.follow()

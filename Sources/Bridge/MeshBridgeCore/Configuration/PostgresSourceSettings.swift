@@ -71,10 +71,16 @@ package struct ReplicationNames: Sendable {
     package let publication: String
 
     package init(_ settings: PostgresSourceSettings, identity: BridgeIdentity, source: String) {
-        let words = "meshbridge_\(identity.bridge)_\(source)".lowercased()
-        let name = String(words.map { $0 == "-" ? "_" : $0 })
-        slot = "\(name.prefix(50))_\(identity.clientName(of: source).suffix(12))"
-        publication = settings.publication ?? String(name.prefix(63))
+        slot = Self.slot(of: source, identity: identity)
+        publication = settings.publication ?? String(Self.stem(identity.bridge, source).prefix(63))
+    }
+
+    package static func slot(of source: String, identity: BridgeIdentity) -> String {
+        "\(stem(identity.bridge, source).prefix(50))_\(identity.clientName(of: source).suffix(12))"
+    }
+
+    private static func stem(_ bridge: String, _ source: String) -> String {
+        String("meshbridge_\(bridge)_\(source)".lowercased().map { $0 == "-" ? "_" : $0 })
     }
 }
 

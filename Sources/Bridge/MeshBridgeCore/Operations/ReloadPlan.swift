@@ -26,14 +26,27 @@ package struct ReloadPlan: Sendable {
     }
 }
 
+extension ConnectorStatus {
+    /// What a removed sink reports from now on, because its target still holds data. It is nil for a
+    /// source, and for a stopped sink that already gives a reason.
+    package var asRemovedSink: ConnectorStatus? {
+        guard direction == .sink, state != .stopped || error == nil else { return nil }
+        var status: ConnectorStatus = self
+        status.state = .stopped
+        status.pausedBy = nil
+        status.blocking = nil
+        status.error = "the sink was removed, so erasures no longer reach its target"
+        return status
+    }
+}
+
 extension BridgeSettings {
-    /// Whether a status is that of a removed connector, and shows nothing that still needs an
-    /// operator. Another process of the same name may still be running the connector.
-    package func retires(_ status: ConnectorStatus, instance: String, nowMs: UInt64) -> Bool {
+    /// Whether a status is that of a removed connector. Another process of the same name may
+    /// still be running the connector.
+    package func hasRemoved(_ status: ConnectorStatus, instance: String, nowMs: UInt64) -> Bool {
         let hasEnded =
             status.instance == instance || status.state == .stopped || status.isStale(nowMs: nowMs)
         return status.bridge == name && definitions[status.connector] == nil && hasEnded
-            && status.deadLetters == 0 && status.gap == nil
     }
 
     fileprivate func echoed(by connector: String) -> Set<String> {

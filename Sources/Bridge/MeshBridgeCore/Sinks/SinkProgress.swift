@@ -11,13 +11,15 @@ package struct SinkProgress: Sendable {
     package static let filterScope = "#filter"
     /// The entry whose change requests a new snapshot.
     package static let snapshotEntry = "snapshot"
+    /// The entry whose change requests all erasures again.
+    package static let destinationEntry = "destination"
     private static let scopesEntry = "scopes"
     private static let erasuresEntry = "erasures"
 
     package private(set) var progress: FeedProgress
     private var unsaved: FeedProgressUpdate?
     private let filter: FeedFilter
-    private let entries: [String: String]
+    private var entries: [String: String]
 
     package init(_ stored: FeedProgress, filter: FeedFilter) {
         progress = stored
@@ -40,6 +42,19 @@ package struct SinkProgress: Sendable {
     package mutating func startIfNew(at start: FeedProgress) {
         guard isNew else { return }
         let update = FeedProgressUpdate(cursor: start.cursor ?? "", scopes: start.scopes)
+        progress.advance(by: update)
+        unsaved.merge(update)
+    }
+
+    /// Forgets the erasures that were delivered to any other destination, so the feed repeats them.
+    package mutating func bind(to destination: SinkDestination) {
+        entries[Self.destinationEntry] = destination.fingerprint
+        guard differs(Self.destinationEntry) else { return }
+        var update = FeedProgressUpdate(cursor: progress.cursor ?? "")
+        update.scopes[Self.filterScope] = [Self.destinationEntry: destination.fingerprint]
+        for (scope, stored) in progress.scopes where stored[Self.erasuresEntry] != nil {
+            update.scopes[scope] = [Self.erasuresEntry: String?.none]
+        }
         progress.advance(by: update)
         unsaved.merge(update)
     }

@@ -32,7 +32,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
     private var nextReview = ContinuousClock.now
     private var nextLog = ContinuousClock.now
 
-    /// - Parameter change: is derived anew at each start, because a corrected mapping can find a
+    /// - Parameter change: is recomputed at each start, because a corrected mapping can find a
     ///   record that was unknown when the letter arrived.
     init(
         mesh: MeshSession, monitor: Monitor, ack: String?,

@@ -31,7 +31,7 @@ struct PostgresProgress {
         }
     }
 
-    /// Requests a snapshot if a table is not the one whose rows the progress describes.
+    /// Requests a snapshot and all erasures if a table is not the one that the progress describes.
     func reconcile(createdTables: [String]) throws {
         // Restoring a dump renumbers all tables, and leaves rows and progress in agreement.
         let database = try objectID(of: schema.progressTable) + "/"
@@ -49,8 +49,9 @@ struct PostgresProgress {
                 try connection.query(
                     """
                     UPDATE \(schema.progressTable) SET value = ''
-                    WHERE sink = $1::text AND scope = $2::text AND name = $3::text
-                    """, text: owner, SinkProgress.filterScope, SinkProgress.snapshotEntry)
+                    WHERE sink = $1::text AND scope = $2::text AND name IN ($3::text, $4::text)
+                    """, text: owner, SinkProgress.filterScope, SinkProgress.snapshotEntry,
+                    SinkProgress.destinationEntry)
             }
             try setNote(own, to: current)
         }

@@ -22,7 +22,8 @@ actor Bridge {
     private var tasks: [String: Task<Void, any Error>] = [:]
     private var controls: [String: Data] = [:]
     private var lastAnswer: ConnectorRequest.Answer?
-    private var needsRetiring = false
+    private var reloadCount: Int = 0
+    private var reviewedReloadCount: Int?
 
     init(_ settings: BridgeSettings, path: String, mesh: MeshSession) {
         self.settings = settings
@@ -80,7 +81,8 @@ actor Bridge {
         }
         await stopConnectors(except: plan.unchanged)
         if plan.changesServers || !session.hasToken(of: mesh) { mesh.adopt(session) }
-        (settings, needsRetiring) = (new, true)
+        settings = new
+        reloadCount += 1
         for monitor in monitors.all { monitor.endPause() }
         startConnectors()
     }
@@ -113,7 +115,7 @@ actor Bridge {
         repeat {
             do {
                 try await fetchControls()
-                if needsRetiring { try await retireStatuses() }
+                try await reviewRemovals()
                 failure = nil
             } catch {
                 if !Task.isCancelled, failure != describe(error) {
@@ -138,18 +140,11 @@ actor Bridge {
         reloads.continuation.yield(Reload(request: request))
     }
 
-    private func retireStatuses() async throws {
-        let definitions = settings.definitions
-        for status in try await mesh.statuses(under: ConnectorKeys.statusPrefix)
-        where settings.retires(status, instance: instance, nowMs: WallClock.milliseconds) {
-            let keys = status.keys
-            let retired =
-                status.secondary == true
-                ? [keys.secondaryStatus]
-                : [keys.control(.pause), keys.control(.skip), keys.session, keys.status]
-            try await mesh.write(retired.map(BatchWrite.delete))
-            Log.info(status.connector, "retired")
-        }
-        needsRetiring = settings.definitions != definitions
+    private func reviewRemovals() async throws {
+        let count: Int = reloadCount
+        guard count != reviewedReloadCount else { return }
+        try await RemovedConnectors(settings: settings, instance: instance, mesh: mesh)
+            .review(retiring: count > 0)
+        reviewedReloadCount = count
     }
 }

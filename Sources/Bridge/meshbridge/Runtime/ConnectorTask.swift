@@ -40,6 +40,7 @@ struct ConnectorTask: Sendable {
         let identity = try await monitor.retrying { try await mesh.identify() }
         try await SinkRunner(
             makeSink(sink, identity: identity), filter: sink.filter,
+            destination: SinkDestination(sink),
             skippedOrigins: Set(settings.sourcesEchoed(by: sink).map(identity.origin)), mesh: mesh,
             monitor: monitor
         ).run()

@@ -10,6 +10,7 @@ actor ProgressStore {
     private static let cursorInterval = Duration.seconds(600)
 
     private let filter: FeedFilter
+    private let destination: SinkDestination
     private let connection: SinkConnection
     private let mesh: MeshSession
     private let monitor: Monitor
@@ -23,8 +24,12 @@ actor ProgressStore {
     /// How many delivered events a kill would repeat.
     private var unsavedEvents = 0
 
-    init(filter: FeedFilter, connection: SinkConnection, mesh: MeshSession, monitor: Monitor) {
+    init(
+        filter: FeedFilter, destination: SinkDestination, connection: SinkConnection,
+        mesh: MeshSession, monitor: Monitor
+    ) {
         self.filter = filter
+        self.destination = destination
         self.connection = connection
         self.monitor = monitor
         self.mesh = mesh
@@ -54,9 +59,11 @@ actor ProgressStore {
 
     /// Call this after the target is opened.
     func load() async throws {
-        guard let stored = try await connection.loadProgress() else { return }
-        current = SinkProgress(stored, filter: filter)
-        if let recorded { current?.startIfNew(at: recorded) }
+        if let stored = try await connection.loadProgress() {
+            current = SinkProgress(stored, filter: filter)
+            if let recorded { current?.startIfNew(at: recorded) }
+        }
+        current?.bind(to: destination)
     }
 
     /// Call this when another bridge delivers.

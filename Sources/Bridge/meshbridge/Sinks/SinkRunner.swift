@@ -2,14 +2,12 @@
 
 import MeshBridgeCore
 import MeshClient
-import Synchronization
 
 /// Delivers the feed to one sink, a batch at a time.
 ///
 /// A batch and the feed's connection outlast failures of the target, and a failure of the feed
 /// takes effect after the batch. Only a checkpointing sink starts again from its stored progress.
 final class SinkRunner: Sendable {
-    private static let lagInterval = Duration.seconds(5)
     private static let resetWarning =
         "a reset was interrupted and starts again; if this lasts, the target is too slow or "
         + "unreliable for a reset of this size"
@@ -21,13 +19,15 @@ final class SinkRunner: Sendable {
     private let feed: SinkFeed
     private let connection: SinkConnection
     private let progress: ProgressStore
+    private let destinations: DestinationStore
     private let letters: SinkLetters
     private let dispatcher: SinkDispatcher
     private let replayer: EventReplayer
-    private let isCaughtUp = Mutex(false)
+    private let lag: LagMeter
 
     init(
-        _ sink: any Sink, filter: FeedFilter, skippedOrigins: Set<String>, mesh: MeshSession,
+        _ sink: any Sink, filter: FeedFilter, destination: SinkDestination,
+        skippedOrigins: Set<String>, mesh: MeshSession,
         monitor: Monitor
     ) {
         namespaces = filter.namespaces
@@ -37,7 +37,10 @@ final class SinkRunner: Sendable {
         feed = SinkFeed(mesh: mesh, monitor: monitor)
         connection = SinkConnection(sink, monitor: monitor)
         progress = ProgressStore(
-            filter: filter, connection: connection, mesh: mesh, monitor: monitor)
+            filter: filter, destination: destination, connection: connection, mesh: mesh,
+            monitor: monitor)
+        destinations = DestinationStore(destination: destination, mesh: mesh, monitor: monitor)
+        lag = LagMeter(progress: progress, mesh: mesh, monitor: monitor)
         letters = SinkLetters(filter: filter, mesh: mesh, monitor: monitor)
         dispatcher = SinkDispatcher(
             connection, letters: letters, progress: progress,
@@ -50,11 +53,11 @@ final class SinkRunner: Sendable {
     func run() async throws {
         try await withThrowingTaskGroup { group in
             defer { group.cancelAll() }
-            group.addTask { await self.measureLag() }
+            group.addTask { await self.lag.run() }
             group.addTask { await self.letters.receipts.run() }
             try await monitor.retrying {
                 do { try await attempt() } catch {
-                    isCaughtUp.withLock { $0 = false }
+                    lag.setCaughtUp(false)
                     if error is Standby {
                         await progress.forget()
                         monitor.setWarning("reset", nil)
@@ -74,7 +77,8 @@ final class SinkRunner: Sendable {
         try await mesh.require(namespaces)
         try await progress.prepare()
         try await letters.store.load()
-        try await connection.open()
+        try await dispatcher.connect()
+        try await destinations.record()
         try await progress.load()
         while let start = await progress.current {
             letters.receipts.load(start.progress)
@@ -109,7 +113,7 @@ final class SinkRunner: Sendable {
         let deliveries = try await plan(batch, with: &planner)
         var count = deliveries.count
         if count > 0 {
-            isCaughtUp.withLock { $0 = false }
+            lag.setCaughtUp(false)
             await progress.saveIfDue(beforeSending: count)
             await dispatcher.load(deliveries)
             while try await !drain(planner) {
@@ -148,10 +152,7 @@ final class SinkRunner: Sendable {
         try await progress.advance(by: update, events: events, isCaughtUp: batch.isCaughtUp)
         if events > 0 { try await retryingInPlace { try await dispatcher.finishBatch() } }
         letters.receipts.advance(by: update)
-        isCaughtUp.withLock {
-            $0 = batch.isCaughtUp
-            if batch.isCaughtUp { monitor.setLag(events: 0, age: nil) }
-        }
+        lag.setCaughtUp(batch.isCaughtUp)
         if batch.isCaughtUp { monitor.setWarning("reset", nil) }
         monitor.setMissing(batch.missing)
         monitor.markRunning(events: events)
@@ -162,7 +163,7 @@ final class SinkRunner: Sendable {
         if connection.isCheckpointing { return try await work() }
         let standby: Standby? = try await monitor.retrying {
             do { try await work() } catch let standby as Standby { return standby } catch {
-                isCaughtUp.withLock { $0 = false }
+                lag.setCaughtUp(false)
                 await progress.saveIfDue()
                 await letters.maintain()
                 throw error
@@ -170,23 +171,5 @@ final class SinkRunner: Sendable {
             return nil
         }
         if let standby { throw standby }
-    }
-
-    private func measureLag() async {
-        var isFailing = false
-        while (try? await Task.sleep(for: Self.lagInterval)) != nil {
-            guard !isCaughtUp.withLock({ $0 }), let request = await progress.current?.request else {
-                continue
-            }
-            do {
-                let backlog = try await mesh.site.ask { try await $0.backlog(request) }
-                let age: Duration? = backlog.oldestMs.map { .milliseconds($0) }
-                isCaughtUp.withLock { if !$0 { monitor.setLag(events: backlog.events, age: age) } }
-                isFailing = false
-            } catch {
-                guard !Task.isCancelled, !exchange(&isFailing, with: true) else { continue }
-                Log.warning(monitor.name, "cannot measure the lag: \(describe(error))")
-            }
-        }
     }
 }

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import MeshClient
+
+/// Deals with the connectors that have a status but are no longer in the settings.
+struct RemovedConnectors: Sendable {
+    let settings: BridgeSettings
+    let instance: String
+    let mesh: MeshSession
+
+    /// Tells the operator what each has left at its target.
+    ///
+    /// - Parameter retiring: whether to delete the records that no operator needs any more.
+    func review(retiring: Bool) async throws {
+        for status in try await mesh.statuses(under: ConnectorKeys.statusPrefix)
+        where settings.hasRemoved(status, instance: instance, nowMs: WallClock.milliseconds) {
+            if status.secondary != true { try await reportRemains(of: status) }
+            if retiring, status.deadLetters == 0, status.gap == nil { try await retire(status) }
+        }
+    }
+
+    private func reportRemains(of status: ConnectorStatus) async throws {
+        if let holder = status.asRemovedSink { try await mesh.keepAsHolder(holder) }
+        guard status.direction == .source, status.type == "postgres" else { return }
+        let identity: BridgeIdentity = try await mesh.identify()
+        let slot: String = ReplicationNames.slot(of: status.connector, identity: identity)
+        Log.warning(
+            status.connector,
+            "the source was removed, but its replication slot remains and retains WAL; "
+                + "to drop it, run: SELECT pg_drop_replication_slot('\(slot)');")
+    }
+
+    private func retire(_ status: ConnectorStatus) async throws {
+        let keys: ConnectorKeys = status.keys
+        if status.secondary == true { return try await mesh.write([.delete(keys.secondaryStatus)]) }
+        try await mesh.write([.delete(keys.control(.pause)), .delete(keys.control(.skip))])
+        guard status.direction == .source else { return }
+        try await mesh.write([.delete(keys.session), .delete(keys.status)])
+        Log.info(status.connector, "retired")
+    }
+}
+
+extension MeshSession {
+    /// Stores and logs the status of a target that no sink serves, and adds the remedy to its error.
+    func keepAsHolder(_ status: ConnectorStatus) async throws {
+        let site: String = try await identify().site
+        let command = "meshctl delete \(namespace) \(status.keys.status) --site \(site)"
+        let message = "\(status.error ?? "stopped"); remove the data there, then run: \(command)"
+        var status: ConnectorStatus = status
+        status.error = message
+        try await write([.put(status.keys.status, json: status)])
+        Log.warning(status.connector, message)
+    }
+}

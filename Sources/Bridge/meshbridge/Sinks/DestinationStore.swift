@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import MeshBridgeCore
+import MeshClient
+
+/// Remembers a sink's destination in the mesh. A destination that the sink leaves becomes a stopped
+/// connector, so that erasures wait for it until the sink returns or an operator deletes its status.
+struct DestinationStore: Sendable {
+    let destination: SinkDestination
+    let mesh: MeshSession
+    let monitor: Monitor
+
+    /// Call this once the target is open, before any delivery. An interrupted call can be repeated,
+    /// and the order of its writes never lets a receipt count for the wrong place.
+    func record() async throws {
+        let sink: ConnectorStatus = monitor.reading.status
+        let key = "destination/\(sink.name)"
+        let earlier: SinkDestination? = try await load(key)
+        if let earlier, !earlier.isSamePlace(as: destination) {
+            try await leave(earlier, sink: sink)
+        }
+        if earlier != destination { try await mesh.write([.put(key, json: destination)]) }
+        if let former = destination.formerStatus(of: sink),
+            try await mesh.value(former.keys.status) != nil
+        {
+            try await deleteRecords(under: former.receiptPrefix)
+            try await mesh.write([.delete(former.keys.status)])
+        }
+    }
+
+    private func load(_ key: String) async throws -> SinkDestination? {
+        guard let value = try await mesh.value(key) else { return nil }
+        do { return try MeshJSON.decode(SinkDestination.self, from: Data(value.body)) } catch {
+            throw BridgeError("cannot read the record \(key); delete it: \(describe(error))")
+        }
+    }
+
+    private func leave(_ earlier: SinkDestination, sink: ConnectorStatus) async throws {
+        if let former = earlier.formerStatus(of: sink) {
+            try await copyRecords(from: sink.refusalPrefix, to: former.refusalPrefix)
+            try await copyRecords(from: sink.receiptPrefix, to: former.receiptPrefix)
+            try await mesh.keepAsHolder(former)
+        }
+        try await deleteRecords(under: sink.receiptPrefix)
+    }
+
+    private func copyRecords(from old: String, to new: String) async throws {
+        let writes: [BatchWrite] = try await mesh.records(under: old).map {
+            BatchWrite.put(new + String($0.key.dropFirst(old.count)), $0.body, type: "text/plain")
+        }
+        try await mesh.write(writes)
+    }
+
+    private func deleteRecords(under prefix: String) async throws {
+        try await mesh.write(mesh.records(under: prefix).map { BatchWrite.delete($0.key) })
+    }
+}
+
+extension ConnectorStatus {
+    fileprivate var receiptPrefix: String {
+        ConnectorErasures.receiptPrefix(bridge: bridge, connector: connector)
+    }
+
+    fileprivate var refusalPrefix: String { ConnectorErasures.refusalPrefix(connector: connector) }
+}
