@@ -58,8 +58,13 @@ actor DeadLetters<Payload: Codable & Sendable> {
         let reading = monitor.reading
         if reading.condition.role == .standby {
             // An active process of the same name has the same letters, and looks after them.
-            let name = reading.status.name
-            if reading.site.contains(where: { $0.name == name && $0.secondary == true }) { return }
+            let own: ConnectorStatus = reading.status
+            let hasActiveTwin: Bool = reading.site.contains {
+                $0.name == own.name && $0.instance != own.instance
+                    && [.running, .retrying].contains($0.state)
+                    && !$0.isStale(nowMs: WallClock.milliseconds)
+            }
+            if hasActiveTwin { return }
         }
         if index.entries.isEmpty { return }
         try await applyErasures()
