@@ -4,7 +4,7 @@ package import MeshAPI
 
 /// Replaces a key in a target's message with its event's id, because no erasure reaches a status.
 ///
-/// It finds the key verbatim, percent-encoded, escaped as in JSON or SQL, and cut off by an ellipsis.
+/// It finds the key verbatim, percent-encoded, escaped as in JSON or SQL, and truncated.
 package struct KeyRedaction: Sendable {
     /// A shorter key cannot be told from the message's own words.
     private static let bytesMin: Int = 3
