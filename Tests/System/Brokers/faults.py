@@ -82,7 +82,7 @@ class SinkFaults:
         arrivals = self.arrivals()
         self.assertEqual(list(dict.fromkeys(arrivals)), keys)
         self.assertLessEqual(len(arrivals) - len(keys), repeats if self.allows_duplicates else 0, "duplicates")
-        self.dead_letters("out", letters)
+        self.dead_letters("out", letters, bridge.settings["name"])
 
     def wait_for_error(self, connector):
         return eventually(lambda: self.status(connector).get("error"), "an error in the status", 60)

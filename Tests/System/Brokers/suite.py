@@ -144,9 +144,11 @@ class Fixture:
         connectors = json.loads(self.first.ctl("bridge", "status", "-o", "json", check=False).stdout)["connectors"]
         return next((c for c in connectors if (c["bridge"], c["connector"]) == (self.name, connector)), {})
 
-    def dead_letters(self, connector, count):
+    def dead_letters(self, connector, count, bridge=None):
+        name = f"{bridge or self.name}/{connector}"
+
         def listed():
-            result = self.first.ctl("bridge", "dead-letters", f"{self.name}/{connector}", "-o", "json", check=False)
+            result = self.first.ctl("bridge", "dead-letters", name, "-o", "json", check=False)
             return json.loads(result.stdout)["dead_letters"] if result.returncode == 0 else None
 
         eventually(lambda: (letters := listed()) is not None and len(letters) == count, f"{count} dead letters")
