@@ -123,6 +123,15 @@ private struct Model {
         }
     }
 
+    @Test func `an outage replaces the reason of an earlier deferral`() {
+        var model = Model()
+        model.load(0..<1)
+        model.run(seconds: 1) { _, _ in .deferred("busy") }
+        #expect(model.queue.deferral?.reason == "busy")
+        model.run(seconds: 20) { _, _ in nil }
+        #expect(model.queue.deferral == nil)
+    }
+
     @Test func `a wrong secret leaves no dead letters and no disorder`() {
         for window in Self.windows {
             var model = Model(window: window)

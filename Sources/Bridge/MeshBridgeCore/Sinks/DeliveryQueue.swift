@@ -111,6 +111,8 @@ package struct DeliveryQueue: Sendable {
             undecided.append(index)
         }
         batch.putBack(undecided)
+        // A call without any response outdates the target's last reason.
+        if report.outcomes.allSatisfy({ $0 == nil }) { deferral = nil }
         if retryAfter != nil || undecided.count == sent.count {
             let delay = pace.slowDown(
                 confirmed: confirmed, retryAfter: retryAfter ?? .zero, jitter: jitter)
