@@ -2,6 +2,7 @@
 """What the console's tests share: a browser, and the steps that a user takes in it."""
 
 import base64
+import functools
 import os
 import unittest
 from pathlib import Path
@@ -33,8 +34,25 @@ def publish(centre, channel, files, *options):
     centre.ctl("content", "publish", channel, directory, "--keys=keys", *options)
 
 
+def on_every_screen(task):
+    """Decorate a test so that it runs once at each width. `self.screen` names the current one."""
+
+    @functools.wraps(task)
+    def test(self):
+        self.addCleanup(self.resize, None)
+        for screen in SCREENS:
+            with self.subTest(screen):
+                self.screen = screen
+                self.resize(screen)
+                task(self)
+
+    return test
+
+
 class ConsoleTest(unittest.TestCase):
     """One mesh and one browser for all tests of a class."""
+
+    screen = None
 
     @classmethod
     def setUpClass(cls):
@@ -99,19 +117,27 @@ class ConsoleTest(unittest.TestCase):
         control.clear()
         control.send_keys(*keys)
 
+    def resize(self, screen, height=None):
+        """Emulate one of SCREENS in the current tab, or none."""
+        if screen is None:
+            self.browser.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
+            return
+        width, full = SCREENS[screen]
+        metrics = {"width": width, "height": height or full, "deviceScaleFactor": 1, "mobile": False}
+        self.browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
+
     def look(self, name):
-        """Check that the view fits every screen, and save it if $SCREENSHOTS is set."""
+        """Check that the view fits the current screen, or else every screen, and save it if $SCREENSHOTS is set."""
         command = self.browser.execute_cdp_cmd
-        for screen, (width, height) in SCREENS.items():
-            metrics = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
-            command("Emulation.setDeviceMetricsOverride", metrics)
+        for screen in [self.screen] if self.screen else SCREENS:
+            self.resize(screen)
             size = self.browser.execute_script(
                 "const e = document.documentElement; return [e.scrollWidth, e.scrollHeight]"
             )
-            self.assertLessEqual(size[0], width, f"{name} is wider than a {screen}")
+            self.assertLessEqual(size[0], SCREENS[screen][0], f"{name} is wider than a {screen}")
             for scheme in ("light", "dark") if "SCREENSHOTS" in os.environ else ():
-                command("Emulation.setDeviceMetricsOverride", metrics | {"height": size[1]})
+                self.resize(screen, height=size[1])
                 command("Emulation.setEmulatedMedia", {"features": [{"name": "prefers-color-scheme", "value": scheme}]})
                 image = base64.b64decode(command("Page.captureScreenshot", {})["data"])
                 Path(os.environ["SCREENSHOTS"], f"{name}-{screen}-{scheme}.png").write_bytes(image)
-        command("Emulation.clearDeviceMetricsOverride", {})
+        self.resize(self.screen)
