@@ -111,6 +111,7 @@ class CheckTests(WebhookFixture, unittest.TestCase):
         text += "    url: mqtt://127.0.0.1:1\n    topic: a\n    namespaces: a\n    echo: False\n"
         for content, complaint in [
             (text.encode("utf-16"), "^$"),
+            (text.replace("type: mqtt", "type: MQTT\n    start: Now").encode(), "^$"),
             # Release 0.2.0 accepted these.
             *((f"{text}    prefix: {value}\n".encode(), "^$") for value in ("!x a", "a\xa0b", "\xa0", "a\ufffd")),
             (("# caf\xe9\n" + text.replace("False", "yes")).encode("latin-1"), "^$"),

@@ -65,7 +65,7 @@ package struct BridgeSettings: Sendable {
 
     private static func name(_ text: String) throws -> String {
         guard Name.isValid(text), !text.contains(".") else {
-            throw BridgeError("a name must have 1 to 63 letters, digits, '_' or '-'")
+            throw BridgeError("a name must have 1 to 63 ASCII letters, digits, '_' or '-'")
         }
         return text
     }
@@ -159,7 +159,7 @@ package struct SinkSettings: Sendable {
 
     init(_ section: inout Section, name: String, stateNamespace: String) throws {
         self.name = name
-        type = try section.required("type") { $0 }
+        type = try section.required("type") { $0.lowercased() }
         target = try SinkTarget(&section, type: type)
         filter = try FeedFilter(&section, stateNamespace: stateNamespace)
         echoes = try section.flag("echo")
@@ -184,7 +184,7 @@ package struct SourceSettings: Sendable {
 
     init(_ section: inout Section, name: String, stateNamespace: String) throws {
         self.name = name
-        type = try section.required("type") { $0 }
+        type = try section.required("type") { $0.lowercased() }
         target = try SourceTarget(&section, type: type)
         mapping = try Mapping(
             &section, separator: type == "mqtt" ? "/" : ".", stateNamespace: stateNamespace)

@@ -157,7 +157,10 @@ struct Section {
         _ name: String, of values: KeyValuePairs<String, Value>, default fallback: String? = nil
     ) throws -> Value {
         try required(name, default: fallback) { text in
-            if let match = values.first(where: { $0.key == text }) { return match.value }
+            let word: String = text.lowercased()
+            if let match = values.first(where: { $0.key.lowercased() == word }) {
+                return match.value
+            }
             throw BridgeError("must be one of " + values.map(\.key).joined(separator: ", "))
         }
     }
