@@ -180,10 +180,10 @@ class Health(ConsoleTest):
         self.assertEqual(len(self.centre.admin("GET", "/v1/content").json()["channels"][0]["releases"]), 2)
         self.click("Roll back")
         self.confirm("Roll back")
-        self.see("1.5 rollback", within="[aria-label=Releases]")
+        self.see("1.5 Rollback to 1.2", within="[aria-label=Releases]")
         self.centre.wait_for_log("operator_action: POST /v1/content/rollback/kiosk by=token/ops")
         self.click("Access")
-        self.see("Change by ops", "POST /v1/content/rollback/kiosk")
+        self.see("ops rolled back kiosk")
         self.look("access")
 
     def test_stage_waits_for_a_dead_server(self):

@@ -4,6 +4,7 @@ import { ApiError, get, post } from "./api.js";
 import { h } from "./dom.js";
 import { bytes, count, duration, number, sentence, time } from "./format.js";
 import { problem, problemCard } from "./issues.js";
+import { pageButton, pageObstacle, pollPass } from "./page-link.js";
 import { link } from "./page.js";
 import { mayRead, me } from "./session.js";
 import { badge, button, card, command, confirmChange, empty, heading, icon, loaded, muted, table } from "./widgets.js";
@@ -57,8 +58,18 @@ const newest = ({ releases }) => releases[releases.length - 1];
 /** @param {string} local */
 const localTime = (local) => local.replace("T", " ");
 
+/** @param {Release} release */
+export const activation = ({ activate_at }) => (activate_at ? [localTime(activate_at), muted(" local time")] : "At once");
+
+/** @param {Release} release */
+export const audience = (release) => (release.audience === "@all" ? "All sites" : release.audience);
+
+/** @param {Release} release */
+export const releaseNote = ({ message, rollback_of }) =>
+  rollback_of === undefined ? message : message.replace(/^back to /, "Rollback to ") || "Rollback";
+
 /** @param {Release} release @param {Channel} channel @param {string} now the server's local time @returns {[Tone, string]} */
-function releaseState(release, { releases, own }, now) {
+export function releaseState(release, { releases, own }, now) {
   if (release.is_halted) return ["bad", "Halted"];
   if (release.release === own.active) return ["ok", "Serving"];
   const due = release.activate_at && release.activate_at > now ? release.activate_at : now;
@@ -80,6 +91,13 @@ function channelState(channel, now) {
   if (worst.state !== "updating" && worst.state !== "held") return STATES[worst.state] ?? STATES.unknown;
   return state[1] === "Scheduled" ? state : ["busy", "Rolling out"];
 }
+
+/** @param {string} channel @param {Release} release */
+const releaseLink = (channel, release) => [
+  h("a.name", { href: link(["content", channel, release.release]) }, release.release),
+  " ",
+  muted(releaseNote(release)),
+];
 
 /** @param {number} value @param {number} max @param {string} label */
 const meter = (value, max, label) =>
@@ -162,7 +180,7 @@ function silence({ channels, fresh_seconds: age }) {
 }
 
 /** @param {import("./page.js").Page} page @returns {Polled<Content>} */
-const pollContent = (page) => page.poll(4, loadContent);
+export const pollContent = (page) => page.poll(4, loadContent);
 
 /** Whether the latest data had a content issue. The frame marks the tab with it. */
 export const contentAlert = { isRaised: false };
@@ -197,7 +215,7 @@ export function contentView(page) {
       h("a.name", { href: link(["content", channel.channel]) }, channel.channel),
       badge(...channelState(channel, now)),
       channel.own.active ?? muted("nothing yet"),
-      [latest.release, " ", muted(latest.message)],
+      releaseLink(channel.channel, latest),
       meter(done, servers.length, `${number(done)} of ${number(servers.length)}`),
     ];
   }
@@ -245,6 +263,10 @@ function stageList({ release, stages = [], is_halted, hold_seconds = 0 }, server
           is_halted ? "Will not open" : `Opens after stage ${index} is healthy for ${duration(hold_seconds)}`,
         ];
       else if (stages[index + 1]?.is_opened || (total > 0 && done === total)) state = ["ok", "Done"];
+      else if (is_halted) state = ["bad", "Halted"];
+      else if (stage.servers === 0) state = ["warn", "Has no servers"];
+      else if (total === 0)
+        state = ["busy", me().role === "central" ? "Open; no server has reported" : "Open at other sites"];
       return h(
         "li",
         null,
@@ -286,6 +308,7 @@ function progressRow(server, { releases }) {
 export function channelView(page) {
   const name = page.path[1];
   const content = pollContent(page);
+  const pass = pollPass(page);
   let limit = ROWS_PER_STEP;
 
   /** @param {Release} latest @param {boolean} isScheduled */
@@ -327,11 +350,14 @@ export function channelView(page) {
       if (!channel)
         return empty(`There is no channel “${name}”.`, h("a", { href: link(["content"]) }, "Show all channels"));
       const [latest, servers, now] = [newest(channel), serversOf(channel), data.local_time];
+      const obstacle = pageObstacle(pass, channel);
       const canRollBack = channel.releases.length > 1 && latest.rollback_of === undefined;
       return [
         heading(
           [name, " ", badge(...channelState(channel, now))],
           [["Content", link(["content"])]],
+          pageButton(pass, name),
+          h("a.button", { href: link(["content", name, latest.release]) }, "Files and changes"),
           me().operator === "act"
             ? [
                 button("Verify files", verify),
@@ -340,6 +366,7 @@ export function channelView(page) {
               ]
             : muted("Rolling back needs _operator:w"),
         ),
+        obstacle && h("p.page-obstacle", null, obstacle),
         problemCard([...rolloutProblems(channel), ...silence(data)]),
         latest.stages && card(`Stages of ${latest.release}`, stageList(latest, servers)),
         card("Progress by site", [
@@ -363,16 +390,12 @@ export function channelView(page) {
             [...channel.releases]
               .reverse()
               .map((one) => [
-                [
-                  h("span.name", null, one.release),
-                  " ",
-                  muted(one.rollback_of === undefined ? one.message : "rollback"),
-                ],
+                releaseLink(name, one),
                 badge(...releaseState(one, channel, now)),
                 time(one.created_ms),
-                one.activate_at ? [localTime(one.activate_at), muted(" local time")] : "At once",
+                activation(one),
                 [bytes(one.bytes), muted(` ${count(one.files, "file")}`)],
-                one.audience === "@all" ? "All sites" : one.audience,
+                audience(one),
               ]),
           ),
           h(

@@ -94,7 +94,7 @@ export function diagnosisView(page) {
       h(
         "div.body.stack",
         null,
-        h("p", null, "Revoking it needs the mesh's offline keys. Run this where they are kept:"),
+        h("p", null, "Revoking it needs the revoke key, but not the offline root keys. Run this where that key is kept:"),
         command(`meshctl revoke ${server} --keys KEYS`),
       ),
     ),

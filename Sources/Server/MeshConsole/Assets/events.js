@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The list of recent events.
+import { auditSentence } from "./audit.js";
 import { h } from "./dom.js";
 import { time } from "./format.js";
 import { empty, icon, muted } from "./widgets.js";
@@ -27,7 +28,7 @@ function describe({ code, level, message, fields }) {
     case "probe_failed":
       return ["bad", `${release} failed its check`, "the previous release is served again, if there is one"];
     case "operator_action":
-      return ["busy", `Change by ${fields.by.replace(/^token\//, "")}`, `${message}, from ${fields.from}`];
+      return ["busy", auditSentence(message, fields.by), `from ${fields.from}`];
     default: {
       const details = Object.entries(fields).map(([name, value]) => `${name} ${value}`);
       return [

@@ -12,6 +12,7 @@ import { fleetSiteView, fleetView } from "./fleet.js";
 import { sentence, time } from "./format.js";
 import { Page, link } from "./page.js";
 import { recordView } from "./record.js";
+import { releaseView } from "./release.js";
 import { mayRead, me, session, signOut, start } from "./session.js";
 import { siteView } from "./site.js";
 import { sqlView } from "./sql.js";
@@ -24,7 +25,7 @@ import { closeDialog, empty, icon } from "./widgets.js";
 const ROUTES = new Map([
   ["site", ["Site", siteView]],
   ["fleet", ["Fleet", fleetView, fleetSiteView, diagnosisView]],
-  ["content", ["Content", contentView, channelView]],
+  ["content", ["Content", contentView, channelView, releaseView]],
   ["data", ["Data", namespacesView, recordsView]],
   ["record", ["Data", null, recordView]],
   ["conflicts", ["Data", conflictsView]],

@@ -134,6 +134,7 @@ interface Release {
   files: number;
   bytes: number;
   audience: string;
+  is_here: boolean;
   is_open: boolean;
   is_halted: boolean;
   rollback_of?: number;
