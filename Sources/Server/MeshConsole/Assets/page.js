@@ -44,6 +44,22 @@ export class Page {
     this.#ended.abort();
   }
 
+  get hasEnded() {
+    return this.#ended.signal.aborted;
+  }
+
+  get address() {
+    return link(this.path, this.query);
+  }
+
+  /**
+   * Opens another view in this one's place in the history, unless the user has already left.
+   * @param {string} address
+   */
+  replace(address) {
+    if (!this.hasEnded) location.replace(address);
+  }
+
   get isUnreachable() {
     return this.#polls.some(({ error }) => error?.status === 0);
   }
@@ -54,7 +70,7 @@ export class Page {
    */
   setQuery(changes) {
     Object.assign(this.query, changes);
-    history.replaceState(null, "", link(this.path, this.query));
+    history.replaceState(null, "", this.address);
     this.update();
   }
 
@@ -85,7 +101,7 @@ export class Page {
     let [timer, round] = [0, 0];
     const run = async () => {
       clearTimeout(timer);
-      if (document.hidden || this.#ended.signal.aborted) return;
+      if (document.hidden || this.hasEnded) return;
       const mine = ++round;
       const result = await load().then(
         (data) => ({ data, error: undefined }),

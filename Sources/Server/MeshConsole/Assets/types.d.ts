@@ -195,6 +195,9 @@ interface Version {
   written_ms?: number;
   siblings?: number;
   field?: string;
+  twin?: boolean;
+  numbers?: { number: number; series: string }[];
+  expires?: string;
 }
 
 interface SiteRights {

@@ -204,7 +204,7 @@ export const closeDialog = () => dialog().close();
 /**
  * Asks for confirmation, then makes a change. A failure stays in the dialog, so that nothing typed is lost.
  * @param {{title: string, body: Child, action: string, isDestructive?: boolean}} question
- * @param {() => Promise<string>} change returns the message that reports success
+ * @param {() => Promise<string>} change returns the message that reports success, or "" for none
  */
 export function confirmChange({ title, body, action, isDestructive }, change) {
   /** @param {boolean} isBusy @param {ApiError} [error] */
@@ -230,7 +230,7 @@ export function confirmChange({ title, body, action, isDestructive }, change) {
     try {
       const message = await change();
       closeDialog();
-      toast(message);
+      if (message) toast(message);
     } catch (error) {
       draw(false, ApiError.from(error));
       if (!dialog().open) dialog().showModal();
