@@ -106,6 +106,7 @@ var targets: [Target] = [
     system.installed("CZip", apt: "libzip-dev"),
     system.installed("CExpat", apt: "libexpat1-dev"),
     system.installed("CYAML", apt: "libyaml-dev"),
+    system.installed("CQRCode", apt: "libqrcodegen-dev"),
     system.installed("CLibPQ", apt: "libpq-dev"),
     system.installed("CCurl", apt: "libcurl4-openssl-dev"),
     system.installed("CNATS", apt: "libnats-dev"),
@@ -203,7 +204,7 @@ targets += [
     server.library(
         "MeshHTTP",
         list(
-            records, ["MeshContent", "MeshQuery", "Mesh", "MeshAPI", "MeshConsole"],
+            records, ["MeshContent", "MeshQuery", "Mesh", "MeshAPI", "MeshConsole", "CQRCode"],
             ["MeshHTTPServer", "MeshTLS", "MeshX509", "MeshClientScript"], basics, logging,
             nio("Core", "HTTP1"))),
     server.library(

@@ -25,7 +25,7 @@ LIBRARIES = {
     "libzstd": ("libzstd1", "BSD-3-Clause"), "zlib": ("zlib1g", "Zlib"),
     "re2": ("libre2-9", "BSD-3-Clause"),
     "libzip": ("libzip4", "BSD-3-Clause"), "expat": ("libexpat1", "MIT"),
-    "libyaml": ("libyaml-0-2", "MIT"),
+    "libyaml": ("libyaml-0-2", "MIT"), "qrcodegen": ("libqrcodegen1", "MIT"),
 }
 
 

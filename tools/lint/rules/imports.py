@@ -55,6 +55,7 @@ _IMPORTERS: Mapping[str, tuple[str, ...]] = {
     "Foundation": ("MeshAPI/", "MeshBasics/", "MeshClient/"),
     "Darwin": ("MeshBasics/", "MeshTLS/"),
     "CYAML": ("MeshYAML/",),
+    "CQRCode": ("MeshHTTP/QRCode",),
     "CLibPQ": ("MeshPostgres/", "meshbridge/"),
     "CNIOBoringSSL": ("MeshX509/",),
     "CNATS": ("meshbridge/",),
