@@ -14,6 +14,15 @@ package struct TableError: Error, Equatable {
         TableError("the row is longer than 1 MiB; check for an unclosed quote", line: line)
     }
 
+    static func rowTooWide(line: Int) -> TableError {
+        TableError("the row has more than \(Row.cellCountMax) fields", line: line)
+    }
+
+    var isRowLimit: Bool {
+        guard let line else { return false }
+        return self == .rowTooLong(line: line) || self == .rowTooWide(line: line)
+    }
+
     /// Attributes an error of the layers below to the line that was being read.
     func located(at line: Int) -> TableError { TableError(message, line: self.line ?? line) }
 }
