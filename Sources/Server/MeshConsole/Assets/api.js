@@ -42,15 +42,17 @@ export class ApiError extends Error {
 
 const unreachable = () => new ApiError(0, "unreachable", "the server did not respond");
 
-/** @typedef {{[name: string]: string | number | undefined}} Query */
+/** @typedef {{[name: string]: string | string[] | number | undefined}} Query */
 
 /**
- * Joins encoded path segments and a query. Empty parameters are left out.
+ * Joins encoded path segments and a query. Empty parameters are left out, and an array repeats its parameter.
  * @param {string[]} segments
  * @param {Query} query
  */
 export function url(segments, query = {}) {
-  const pairs = Object.entries(query).filter(([, value]) => value !== undefined && value !== "");
+  const pairs = Object.entries(query)
+    .flatMap(([name, values]) => [values].flat().map((value) => [name, value]))
+    .filter(([, value]) => value !== undefined && value !== "");
   const search = pairs.map((pair) => pair.map((part) => encodeURIComponent(String(part))).join("=")).join("&");
   return `/${segments.map(encodeURIComponent).join("/")}${search && "?"}${search}`;
 }
@@ -61,11 +63,12 @@ export function url(segments, query = {}) {
  * @property {BodyInit} [body]
  * @property {{[name: string]: string}} [headers]
  * @property {AbortSignal} [signal] ends a stream, whose body has no time limit
+ * @property {boolean} [keepalive] lets the request outlive the page
  * @property {number} [timeout] seconds until the response must begin
  */
 
 /** @param {string} method @param {string[]} path the segments after /v1 @param {Options} options */
-export async function request(method, path, { query, body, headers, signal, timeout = TIMEOUT_SECONDS } = {}) {
+export async function request(method, path, { query, body, headers, signal, keepalive, timeout = TIMEOUT_SECONDS } = {}) {
   if (path.some((segment) => /^\.\.?$/.test(segment))) {
     throw new ApiError(400, "bad_key", "a browser cannot address the keys . and ..; use meshctl");
   }
@@ -81,6 +84,7 @@ export async function request(method, path, { query, body, headers, signal, time
       ...(method !== "GET" && { "Mesh-Audit": "1" }),
     },
     signal: control.signal,
+    keepalive,
     // Other pages of this origin can set the session cookie and read the HTTP cache.
     credentials: "omit",
     cache: "no-store",
