@@ -113,6 +113,11 @@ final class APIHandler: RequestHandler {
         if servesContent, request.path.hasPrefix("/content/"),
             request.method == .GET || request.method == .HEAD
         {
+            if let response = try resources.contentPass.redeem(request) {
+                try gate.checkHost(request)
+                try countRequest(request, of: .nobody)
+                return .respond(response)
+            }
             findings.client = try viewer(of: request)
             let answer = try ContentFileResource(content: content).get(request)
             if case .now(let response) = answer { return .respond(response) }
@@ -224,11 +229,19 @@ final class APIHandler: RequestHandler {
     }
 
     /// Admits a request for published content.
-    private func viewer(of request: Request) throws -> Access {
+    ///
+    /// - Returns: the client, or nil for a pass, whose expiry a cached response would outlast.
+    private func viewer(of request: Request) throws -> Access? {
         if configuration.contentOpen {
             try gate.checkHost(request)
             try countRequest(request, of: .nobody)
             return .nobody
+        }
+        if let issuer = try resources.contentPass.issuer(ofCookieIn: request) {
+            try gate.checkHost(request)
+            try countRequest(request, of: issuer)
+            try countConnection(of: request)
+            return nil
         }
         // Pages of any origin may display published content.
         let access = try authenticate(request, isForDisplay: true)

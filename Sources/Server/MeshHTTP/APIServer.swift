@@ -103,6 +103,7 @@ public struct APIServer: Sendable {
     private let logger: Logger
     private let limits: APILimits
     private let meter = RequestMeter()
+    private let passes = ContentPasses()
     private let timeouts: ClientTimeoutLog
 
     /// Makes a server for a node.
@@ -217,7 +218,8 @@ public struct APIServer: Sendable {
         ready: @escaping @Sendable () async -> Void
     ) async throws {
         let resources = Resources(
-            node: node, configuration: configuration, feeds: limits.feeds, meter: meter)
+            node: node, configuration: configuration, feeds: limits.feeds, meter: meter,
+            passes: passes)
         let handler = APIHandler(
             disk: node.disk, content: node.content, activity: node.activity,
             gate: Gatekeeper(

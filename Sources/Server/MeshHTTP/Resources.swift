@@ -17,6 +17,7 @@ final class Resources: Sendable {
         FleetChangeResource.routes, RootResource.routes, RevocationResource.routes,
         ChannelResource.routes, ReleaseResource.routes, CallerResource.routes,
         ActivityResource.routes, TLSResource.routes, RightsResource.routes, FileResource.routes,
+        ReleaseFilesResource.routes, ContentPassResource.routes,
     ]
 
     private let node: MeshNode
@@ -26,15 +27,17 @@ final class Resources: Sendable {
     private let sharedFleet: FleetService?
     let feeds: Allowance
     let meter: RequestMeter
+    private let passes: ContentPasses
     let partitions: PartitionService
     let writes: WriteResource
     private let isPartition: Bool
 
     init(
         node: MeshNode, configuration: APIConfiguration, feeds: Allowance, meter: RequestMeter,
+        passes: ContentPasses,
         reports: ResponseCache? = nil, sharedFleet: FleetService? = nil
     ) {
-        (self.node, self.configuration) = (node, configuration)
+        (self.node, self.configuration, self.passes) = (node, configuration, passes)
         (self.feeds, self.meter, self.sharedFleet) = (feeds, meter, sharedFleet)
         self.reports = reports ?? ResponseCache(fleet: node.fleet, readers: node.disk.readers)
         let own: Certificate = node.certificate
@@ -51,7 +54,8 @@ final class Resources: Sendable {
     /// The same resources, whose reports come from one survey of the fleet.
     func sharing(_ fleet: FleetService) -> Resources {
         Resources(
-            node: node, configuration: configuration, feeds: feeds, meter: meter, reports: reports,
+            node: node, configuration: configuration, feeds: feeds, meter: meter, passes: passes,
+            reports: reports,
             sharedFleet: fleet)
     }
 
@@ -107,6 +111,12 @@ final class Resources: Sendable {
         ChannelResource(content: node.content, fleet: fleet.service, partitions: node.partitions)
     }
     var releases: ReleaseResource { ReleaseResource(content: node.content) }
+    var releaseFiles: ReleaseFilesResource { ReleaseFilesResource(content: node.content) }
+    var contentPass: ContentPassResource {
+        ContentPassResource(
+            passes: passes, content: node.content, tokens: node.trust.tokens,
+            configuration: configuration)
+    }
     var caller: CallerResource {
         CallerResource(meshName: node.meshName, ticket: ticket, configuration: configuration)
     }

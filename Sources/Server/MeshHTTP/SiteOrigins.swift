@@ -1,9 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
+internal import MeshHTTPServer
 
 /// The web origins under which the servers of this site serve pages and the API.
 struct SiteOrigins {
+    /// Why a client of the API may be unable to reach the content port.
+    enum Obstacle: String {
+        /// The port accepts only connections from the server's own host.
+        case loopback
+        /// The client came through a tunnel or proxy, which may not forward that port.
+        case forwarded
+    }
+
     let configuration: APIConfiguration
 
     private var scheme: String { configuration.tls == nil ? "http://" : "https://" }
@@ -34,10 +43,32 @@ struct SiteOrigins {
     /// The origin of the API for a page that reached the content port under this authority.
     func api(for authority: String) -> String? {
         guard let listener = apiListener else { return nil }
-        if let url = configuration.urls.first { return url }
+        return configuration.urls.first ?? origin(of: listener, for: authority)
+    }
+
+    /// The origin of `content.listen` for a client that reached the API under this authority.
+    func content(for authority: String) -> String? {
+        contentListener.map { origin(of: $0, for: authority) }
+    }
+
+    func contentObstacle(for authority: String) -> Obstacle? {
+        guard let listener = contentListener else { return nil }
+        if Self.isLoopback(listener.bareHost), !Self.isLoopback(Gatekeeper.host(of: authority)) {
+            return .loopback
+        }
+        let defaultPort: String = configuration.tls == nil ? ":80" : ":443"
+        let called: Address? = Address(authority) ?? Address(authority + defaultPort)
+        return called?.port == apiListener?.port ? nil : .forwarded
+    }
+
+    private static func isLoopback(_ host: String) -> Bool {
+        host == "localhost" || Connections.isLoopback(host)
+    }
+
+    private func origin(of listener: Address, for authority: String) -> String {
         let isSameHost: Bool =
             ["0.0.0.0", "::"].contains(listener.bareHost)
-            || listener.bareHost == contentListener?.bareHost
+            || apiListener?.bareHost == contentListener?.bareHost
         let host: String = isSameHost ? Gatekeeper.host(of: authority) : listener.bareHost
         return scheme + (host.contains(":") ? "[\(host)]" : host) + ":\(listener.port)"
     }

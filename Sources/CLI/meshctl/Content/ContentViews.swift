@@ -83,27 +83,25 @@ struct Diff: AsyncParsableCommand {
         let newer = to ?? view.releases.last?.release
         let index = view.releases.firstIndex { $0.release == newer } ?? 0
         let older = from ?? (index > 0 ? view.releases[index - 1].release : nil)
-        let files = try await [older, newer].asyncMap { name -> [String: Manifest.File] in
-            guard let name else { return [:] }
+        let files = try await [older, newer].asyncMap { name -> [Manifest.File] in
+            guard let name else { return [] }
             guard let release = view.releases.first(where: { $0.release == name }),
                 let bytes = try await client.manifest(release.manifest)
             else { throw Failure.filesGone(name) }
-            return Dictionary(
-                try Manifest(decoding: bytes).files.map { ($0.path, $0) },
-                uniquingKeysWith: { first, _ in first })
+            return try Manifest(decoding: bytes).files
         }
-        for path in Set(files[0].keys).union(files[1].keys).sorted() {
-            switch (files[0][path], files[1][path]) {
-            case (nil, let new?): Console.line("+ \(path)  \(Console.size(new.byteCount))")
-            case (_?, nil): Console.line("- \(path)")
-            case (let old?, let new?) where old != new:
+        for difference in FileDifference.all(from: files[0], to: files[1]) {
+            let path: String = difference.path
+            switch difference {
+            case .added(let new): Console.line("+ \(path)  \(Console.size(new.byteCount))")
+            case .removed: Console.line("- \(path)")
+            case .changed(let old, let new):
                 let known = Set(old.chunks.map(\.id))
                 let fresh = new.chunks.filter { !known.contains($0.id) }
                     .reduce(0) { $0 + UInt64($1.byteCount) }
                 Console.line(
                     "~ \(path)  \(Console.size(fresh)) of \(Console.size(new.byteCount)) in new chunks"
                 )
-            default: break
             }
         }
     }

@@ -9,6 +9,8 @@ package struct ChannelReport: Sendable {
     /// A release, and how far its rollout is.
     package struct Entry: Sendable {
         package let release: Release
+        /// When it was published, in milliseconds since 1970.
+        package let published: UInt64
         /// Whether all its files are on this server.
         package let isStored: Bool
         /// Whether this server's stage is open.
@@ -42,7 +44,8 @@ package struct ChannelReport: Sendable {
         self.own = own
         releases = catalog.releases.map { release in
             Entry(
-                release: release, isStored: state.stored.contains(release.manifest),
+                release: release, published: worker.records.publicationTime(of: release),
+                isStored: state.stored.contains(release.manifest),
                 isOpen: catalog.isOpen(release, to: rollout.server),
                 isHalted: catalog.isHalted(release),
                 openedStages: release.stages.indices.map { catalog.wasOpened($0, of: release) },

@@ -26,6 +26,8 @@ struct ContentRecordReader {
     private(set) var hasGap = true
     /// When each server wrote its status, in milliseconds by its own clock.
     private(set) var statusTimes: [NodeID: UInt64] = [:]
+    /// When each rollback was first written, in milliseconds by the writer's clock.
+    private var rollbackTimes: [Release: UInt64] = [:]
     /// The centre's latest heartbeat, and when it was read here.
     private(set) var heartbeat: (stamp: HybridTime, readAt: Instant)?
 
@@ -35,9 +37,14 @@ struct ContentRecordReader {
         self.isClosed = isClosed
     }
 
+    /// When a release was published. A rollback may have been signed long before that.
+    func publicationTime(of release: Release) -> UInt64 {
+        rollbackTimes[release] ?? release.created
+    }
+
     /// Forgets what was read and reads everything again, because a revocation removed records.
     mutating func reload(at now: Instant) -> [RolloutRecord] {
-        (statusTimes, heartbeat) = ([:], nil)
+        (statusTimes, rollbackTimes, heartbeat) = ([:], [:], nil)
         return [.reset] + readAll(at: now)
     }
 
@@ -102,6 +109,10 @@ struct ContentRecordReader {
         case ContentSpecification.namespace:
             guard let signed = try? SignedRelease(decoding: record.body, root: store.identity.root)
             else { return nil }
+            if signed.release.rollbackOf != 0 {
+                let earliest: UInt64 = rollbackTimes[signed.release] ?? .max
+                rollbackTimes[signed.release] = min(earliest, record.stamp.milliseconds)
+            }
             return signed.charter.stands
                 ? .release(signed)
                 : .retired(channel: signed.release.channel, signed.release.number)

@@ -95,6 +95,24 @@ package struct ContentService: Sendable {
         try await lane.run { isWithdrawn(manifest, $0) ? nil : $0.shelf.manifestBytes(manifest) }
     }
 
+    /// The files of a release that is stored or being downloaded.
+    package func files(_ number: ReleaseNumber, of channel: String) async throws -> [Manifest.File]
+    {
+        try await lane.run { worker -> [Manifest.File] in
+            guard let release = worker.rollout.channels[channel]?.catalog[number]?.release,
+                !isWithdrawn(release.manifest, worker)
+            else {
+                throw ContentError.unknown("this server has no release \(number) of '\(channel)'")
+            }
+            guard let layout = worker.shelf.layout(release.manifest) else {
+                throw ContentError.unknown(
+                    "this server has removed the files of release \(number), or has not downloaded them"
+                )
+            }
+            return layout.manifest.files
+        }
+    }
+
     /// Stored chunks, concatenated; nil if one is missing or they exceed `transferBytesMax`.
     package func chunks(_ manifest: Digest, _ indexes: [Range<Int>]) async throws -> [UInt8]? {
         try await lane.run { worker -> [UInt8]? in

@@ -53,7 +53,7 @@ struct ChannelResource {
     ) -> ReleaseView {
         let release = entry.release
         var view = ReleaseView(
-            release: "\(release.number)", message: release.message, createdMs: release.created,
+            release: "\(release.number)", message: release.message, createdMs: entry.published,
             files: release.files, bytes: release.totalBytes, audience: "\(release.audience)",
             manifest: "\(release.manifest)", isHere: entry.isStored, isOpen: entry.isOpen,
             isHalted: entry.isHalted,

@@ -28,9 +28,7 @@ struct ReleaseResource {
     }
 
     func release(_ call: Call) async throws -> Response {
-        guard let number = ReleaseNumber(call.last) else {
-            throw Problem(.badRelease, "'\(call.last)' is not a release number such as 1.2")
-        }
+        let number: ReleaseNumber = try Self.number(call.last)
         guard let signed = try await content.release(number, of: call.name) else {
             throw Problem.notFound("this server has no release \(number) of '\(call.name)'")
         }
@@ -95,6 +93,13 @@ struct ReleaseResource {
             PruneView.Removal(release: "\($0.release.number)", freedBytes: $0.freedBytes)
         }
         return try .json(PruneView(channel: call.name, dryRun: isDryRun, removed: removed))
+    }
+
+    static func number(_ text: String) throws -> ReleaseNumber {
+        guard let number = ReleaseNumber(text) else {
+            throw Problem(.badRelease, "'\(text)' is not a release number such as 1.2")
+        }
+        return number
     }
 
     private static func digest(_ text: String) -> Digest? {
@@ -188,7 +193,7 @@ extension ReleaseResource {
     private static let manifestHash = PathVariable(
         name: "manifest", description: "The hash that identifies the manifest.",
         schema: .string(matching: "[0-9a-f]{64}"))
-    private static let releaseNumber = PathVariable(
+    static let releaseNumber = PathVariable(
         name: "release", description: "`EPOCH.VERSION`.",
         schema: .string(matching: "[0-9]{1,9}\\.[0-9]{1,9}"))
     private static let chunkRanges: Parameter = .query(
