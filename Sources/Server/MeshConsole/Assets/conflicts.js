@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keys with concurrent versions, and those versions side by side.
+// Keys with concurrent versions, and the form that resolves one.
 import { get } from "./api.js";
-import { dataHeading, siteOf } from "./data.js";
+import { dataHeading, namespaces, noPermission, siteOf } from "./data.js";
 import { h, submit } from "./dom.js";
+import { downloadButton } from "./file.js";
 import { time } from "./format.js";
+import { combine, differs, isFile, live, siblingRows } from "./merge.js";
 import { link } from "./page.js";
-import { bodyOf, display, parseExact, preview, stringifyExact } from "./values.js";
+import { Attempt, Expiry, caution, confirmWrite } from "./record-form.js";
+import { isOutdated, validate } from "./record-store.js";
+import { grantsOn, me } from "./session.js";
+import { choicesOf, chooser, showChanges } from "./versions.js";
 import { button, card, empty, loaded, muted, table, tag } from "./widgets.js";
 
 const PAGE_SIZE = 50;
@@ -13,10 +18,16 @@ const PAGE_SIZE = 50;
 const REQUESTS_MAX = 100;
 
 /** @typedef {{scope: string, key: string, versions: Version[]}} Conflict */
-/** @typedef {(label: string, method: string, options: import("./api.js").Options) => void} Resolve */
+
+/**
+ * The server searches only the namespaces that the caller may read in full.
+ * @param {string} name
+ */
+const isSearched = (name) => me().kind !== "token" || grantsOn(name).some(({ prefix }) => !prefix);
 
 /** @param {string | undefined} after */
 async function search(after) {
+  const readable = (await namespaces()).map(({ name }) => name);
   /** @type {Conflict[]} */
   const conflicts = [];
   for (let requests = 0; requests < REQUESTS_MAX && conflicts.length < PAGE_SIZE; requests++) {
@@ -25,33 +36,56 @@ async function search(after) {
     after = result.next;
     if (!after) break;
   }
-  return { conflicts, next: after };
+  return { conflicts, next: after, readable };
+}
+
+/** @param {string[]} readable @param {boolean} isComplete whether the search ran from the first key to the last */
+function whyEmpty(readable, isComplete) {
+  const searched = readable.filter(isSearched);
+  const isLimited = !isSearched("*");
+  if (isLimited && readable.length === 0) return noPermission();
+  if (isLimited && searched.length === 0) {
+    return empty("This token cannot list conflicts.", `It may read only some keys of ${readable.join(", ")}.`);
+  }
+  return empty(
+    `No conflicts${isComplete ? "" : " among the records searched"}${isLimited ? ` in ${searched.join(", ")}` : ""}.`,
+    isLimited && "This token cannot search other namespaces.",
+    `This covers the records that ${me().site}/${me().node} holds. A change at an offline site counts once it arrives.`,
+  );
+}
+
+/** @param {Version[]} versions */
+function difference(versions) {
+  if (versions[0].twin) return muted(`${versions.length} log entries; nothing to resolve`);
+  const rows = siblingRows(versions).filter(differs);
+  if (rows.length === 0) return muted("None; the versions are equal");
+  if (rows[0].name !== undefined) return rows.map(({ name }) => name).join(", ");
+  return versions.some(({ deleted }) => deleted) ? "Changed and deleted" : "Whole value";
+}
+
+/** @param {Conflict} conflict */
+function row({ scope, key, versions }) {
+  const [namespace] = scope.split("@");
+  const site = siteOf(scope);
+  return [
+    h("a.key", { href: link(["record", namespace], { key, site }) }, key),
+    [namespace, site && muted(` at ${site}`)],
+    difference(versions),
+    time(Math.max(...versions.map(({ written_ms = 0 }) => written_ms))),
+  ];
 }
 
 /** @type {View} */
 export function conflictsView(page) {
   const found = page.poll(0, () => search(page.query.from));
-  /** @param {Conflict} conflict */
-  function row({ scope, key, versions }) {
-    const [namespace] = scope.split("@");
-    const site = siteOf(scope);
-    return [
-      h("a.key", { href: link(["record", namespace], { key, site }) }, key),
-      [namespace, site && muted(` at ${site}`)],
-      h("code.preview", null, preview(versions[0])),
-    ];
-  }
   return () => [
     dataHeading("conflicts"),
     card(
       "Conflicts",
-      loaded(found, ({ conflicts, next }) => [
+      loaded(found, ({ conflicts, next, readable }) => [
         conflicts.length > 0
-          ? table(["Key", "Namespace", "Value that apps read"], conflicts.map(row))
-          : empty(
-              next ? "No conflicts so far." : "No conflicts.",
-              "A conflict arises when two servers change one key without seeing each other's change.",
-            ),
+          ? table(["Key", "Namespace", "Difference", "Written"], conflicts.map(row))
+          : whyEmpty(readable, !next && !page.query.from),
         next && h("footer", null, h("a.button", { href: link(["conflicts"], { from: next }) }, "Search further")),
       ]),
       button("Reload", found.refresh),
@@ -59,120 +93,70 @@ export function conflictsView(page) {
   ];
 }
 
-/**
- * Shows versions side by side, and marks the lines in which they differ.
- * @param {Version[]} versions the visible one first
- * @param {(version: Version) => string} author
- * @param {(version: Version, index: number) => Child} control
- */
-function compare(versions, author, control) {
-  const texts = versions.map((version) => display(version).split("\n"));
-  const sets = texts.map((lines) => new Set(lines));
-  return h(
-    "div.siblings",
-    null,
-    versions.map((version, index) =>
-      h(
-        "article",
-        null,
-        h(
-          "header",
-          null,
-          h("strong", null, author(version)),
-          version.written_ms && muted(time(version.written_ms)),
-          index === 0 && tag("apps read this"),
-        ),
-        h(
-          "pre.value",
-          { tabindex: 0 },
-          texts[index].map((line) => h(sets.every((set) => set.has(line)) ? "div" : "mark", null, line || " ")),
-        ),
-        control(version, index),
-      ),
-    ),
-  );
-}
+/** @param {import("./record.js").OpenRecord} record @returns {() => Child} */
+export function resolver({ address, policy, versions, readOnly, origin, page, show, outdated }) {
+  const rows = siblingRows(versions);
+  const [current, { etag }] = [live(versions[0]), versions[0]];
+  const expires = versions.find(live)?.expires;
+  const [attempt, expiry] = [new Attempt(page.update), new Expiry()];
+  const downloads = new Map(versions.filter(isFile).map((one) => [one, downloadButton(address, one, page.update)]));
 
-/** @param {Version[]} versions @param {(version: Version) => string} author @param {Resolve} [resolve] */
-function registerConflict(versions, author, resolve) {
-  const headers = { "If-Match": `"${versions[0].etag}"` };
-  return compare(
-    versions,
-    author,
-    (version) =>
-      resolve &&
-      button("Keep this version", () => {
-        const label = `the version from ${author(version)}`;
-        if (version.deleted) return resolve(label, "DELETE", { headers });
-        resolve(label, "PUT", {
-          body: bodyOf(version),
-          headers: { ...headers, "Content-Type": version.content_type || "application/octet-stream" },
-        });
-      }),
-  );
-}
-
-/**
- * The first version is the merged object, and each other one is a value that lost in one field.
- * Writing the object resolves all fields at once, so every field is chosen first.
- * @param {Version[]} versions @param {(version: Version) => string} author @param {Resolve} [resolve]
- */
-function fieldsConflict([merged, ...others], author, resolve) {
-  const current = new Map(Object.entries(parseExact(merged.text ?? "{}")));
-  const groups = [...new Set(others.map(({ field = "" }) => field))].map((name) => {
-    const text = current.has(name) ? stringifyExact(current.get(name)) : undefined;
-    /** @type {Version[]} */
-    const versions = [
-      { key: merged.key, etag: merged.etag, text, deleted: text === undefined },
-      ...others.filter(({ field }) => field === name),
-    ];
-    return { name, versions: versions.map((version) => ({ ...version, content_type: "application/json" })) };
-  });
-  const onsubmit = submit((choices) => {
-    const object = new Map(current);
-    groups.forEach(({ name, versions }, group) => {
-      const { deleted, text } = versions[Number(choices[`field-${group}`])];
-      if (deleted || !text) object.delete(name);
-      else object.set(name, parseExact(text));
+  /** @param {import("./merge.js").Value | undefined} value */
+  async function keep(value) {
+    /** @returns {import("./record-store.js").Write} */
+    const write = () => (value ? { op: "put", value, etag, ttl: expiry.ttl(expires) } : { op: "delete", etag });
+    try {
+      // A batch cannot hold the head of a file.
+      if (value && !isFile(value)) await validate(address, write());
+    } catch (error) {
+      if (isOutdated(error)) return outdated();
+      throw error;
+    }
+    if (page.hasEnded) return;
+    confirmWrite(address, policy, {
+      title: `Resolve “${address.key}”`,
+      action: "Resolve",
+      body: [
+        showChanges(current, value),
+        value && expires && h("p", null, `Expires: ${expiry.label(expires)}.`),
+        h("p", null, "The values that you did not choose are discarded."),
+      ],
+      write,
+      done: () => show(address),
+      outdated,
     });
-    const headers = { "If-Match": `"${merged.etag}"`, "Content-Type": "application/json" };
-    resolve?.("the selected values", "PUT", { body: stringifyExact(Object.fromEntries(object)), headers });
-  });
-  return h(
-    "form",
-    { onsubmit, key: merged.etag },
-    groups.map(({ name, versions }, group) => [
-      h("h3.field-name", null, "Field ", h("code", null, name)),
-      compare(
-        versions,
-        author,
-        (_, index) =>
-          resolve &&
-          h(
-            "label.button",
-            null,
-            h("input", { type: "radio", name: `field-${group}`, value: String(index), checked: index === 0 }),
-            "Keep this value",
-          ),
-      ),
-    ]),
-    resolve && h("footer", null, h("button.primary", null, "Resolve")),
-  );
-}
+  }
 
-/**
- * @param {Version[]} versions of one key, the visible one first
- * @param {string | undefined} merge
- * @param {Map<string, string>} names of the servers, by identity
- * @param {Resolve} [resolve] absent if the caller may not write
- */
-export function conflictCard(versions, merge, names, resolve) {
-  const author = (/** @type {Version} */ { author: id }) =>
-    id ? (names.get(id) ?? `server ${id.slice(0, 8)}`) : "Current";
-  const title = merge === "log" ? "Entries with this key" : "Conflict";
-  return card(
-    title,
-    (merge === "fields" ? fieldsConflict : registerConflict)(versions, author, resolve),
-    muted("differing lines are marked"),
-  );
+  /** @param {(typeof rows)[number]} row @param {number} index */
+  function source({ sources }, index) {
+    const version = sources[index];
+    return [
+      version ? origin(version) : "Latest change",
+      index === 0 && tag("in use"),
+      version && downloads.get(version)?.(),
+    ];
+  }
+
+  const offersWhole = versions[1].field === undefined && rows.filter(differs).length > 1;
+  const keepWhole = (/** @type {Version} */ version) =>
+    button(`Keep all: ${origin(version)}`, () => attempt.run(() => keep(version)));
+  return () =>
+    card(
+      "Conflict",
+      h(
+        "form.body.stack",
+        {
+          key: rows,
+          onsubmit: submit((form) => attempt.run(() => keep(combine(current, rows, choicesOf(rows, form))))),
+        },
+        caution(
+          "Servers changed this record without seeing each other's change. Apps read the values marked “in use”.",
+        ),
+        chooser(rows, source, readOnly ? undefined : () => 0),
+        !readOnly && expires && h("div.inputs", null, expiry.input(expires)),
+        attempt.draw(),
+        !readOnly &&
+          h("div.actions", null, h("button.primary", null, "Resolve"), offersWhole && versions.map(keepWhole)),
+      ),
+    );
 }

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The console's frame: navigation, routing, and the notice that the server is unreachable.
 /* global window, document, history, location, requestAnimationFrame, scrollTo */
-import { accessView, signInPage } from "./access.js";
+import { accessView } from "./access.js";
 import { get, partial } from "./api.js";
 import { conflictsView } from "./conflicts.js";
 import { channelView, contentAlert, contentView } from "./content.js";
-import { namespacesView, recordsView } from "./data.js";
+import { namespacesView } from "./data.js";
 import { diagnosisView } from "./diagnosis.js";
 import { byId, h, render } from "./dom.js";
 import { fleetSiteView, fleetView } from "./fleet.js";
@@ -13,9 +13,12 @@ import { sentence, time } from "./format.js";
 import { Page, link } from "./page.js";
 import { recordView } from "./record.js";
 import { releaseView } from "./release.js";
-import { mayRead, me, session, signOut, start } from "./session.js";
+import { isSignInLink, mayRead, me, session, signOut, start } from "./session.js";
+import { signInPage } from "./sign-in.js";
 import { siteView } from "./site.js";
 import { sqlView } from "./sql.js";
+import { recordsView } from "./table.js";
+import { guardNavigation, unsavedAddress } from "./unsaved.js";
 import { closeDialog, empty, icon } from "./widgets.js";
 
 /**
@@ -81,7 +84,13 @@ const outage = (page) =>
 
 function draw() {
   isDrawScheduled = false;
-  if (!current) return render(byId("app"), session.isStarting ? h("div.loading", null, "Loading…") : signInPage());
+  if (!current) {
+    return render(byId("app"), [
+      unsavedAddress() &&
+        h("div.outage", { role: "status" }, "Your edit is kept. Sign in again in this tab to save it."),
+      session.isStarting ? h("div.loading", null, "Loading…") : signInPage(),
+    ]);
+  }
   const { page, tab } = current;
   const { site, node, mesh, token } = me();
   render(byId("app"), [
@@ -124,14 +133,16 @@ function draw() {
 }
 
 function navigate() {
-  const linked = location.hash.match(/^#token=(.*)/)?.[1];
-  if (linked !== undefined) history.replaceState(null, "", location.pathname);
-  if (linked !== undefined || session.isStarting) return void start(linked ?? null);
+  const { hash } = location;
+  if (isSignInLink(hash)) history.replaceState(null, "", location.pathname);
+  if (isSignInLink(hash) || session.isStarting) return start(hash);
   current?.page.end();
   current = undefined;
   partial.clear();
   closeDialog();
   if (session.caller) {
+    // An edit is unsaved here only if its session ended.
+    if (unsavedAddress()) history.replaceState(null, "", unsavedAddress());
     const page = new Page(location.hash, update);
     if (page.path.length === 0) page.path.push(tabs()[0].toLowerCase());
     // Views that load only once must also notice an expired token and a server that is gone.
@@ -159,7 +170,7 @@ session.onChange = () => {
   navigate();
   if (session.caller) findAlternatives();
 };
-window.addEventListener("hashchange", navigate);
+guardNavigation(navigate);
 // A published page in this tab's history must not be able to bring a signed-in console back.
 window.addEventListener("pagehide", () => session.caller?.token && session.caller.shares_origin && signOut());
 draw();

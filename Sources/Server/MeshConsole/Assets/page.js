@@ -75,6 +75,16 @@ export class Page {
   }
 
   /**
+   * Replaces the query and adds a history entry, without starting the view again.
+   * @param {Page["query"]} query
+   */
+  pushQuery(query) {
+    this.query = query;
+    history.pushState(null, "", this.address);
+    this.update();
+  }
+
+  /**
    * Runs `task` whenever the tab becomes visible, and aborts its signal when the tab is hidden or the view ends.
    * @param {(signal: AbortSignal) => void} task
    */

@@ -1,191 +1,199 @@
 // SPDX-License-Identifier: Apache-2.0
-// One record: its value, an editor, and its siblings.
-/* global TextEncoder */
-import { ApiError, get, request } from "./api.js";
-import { conflictCard } from "./conflicts.js";
-import { namespaces } from "./data.js";
-import { h, submit } from "./dom.js";
-import { bytes, time } from "./format.js";
-import { go, link } from "./page.js";
+// One record: loads it, says what it is, and picks the form that suits it.
+import { ApiError, get, now } from "./api.js";
+import { resolver } from "./conflicts.js";
+import { counter } from "./counter.js";
+import { namespaces, tableLink } from "./data.js";
+import { h } from "./dom.js";
+import { Edit, editor } from "./editor.js";
+import { downloadButton } from "./file.js";
+import { bytes, duration, time } from "./format.js";
+import { bytesOf, isFile } from "./merge.js";
+import { link } from "./page.js";
+import { audienceOf, caution, confirmWrite, needsSite } from "./record-form.js";
+import { readAuthors, readVersions, unless } from "./record-store.js";
 import { mayRead, mayWrite, me } from "./session.js";
-import { bodyOf, display, fromBase64, indent, isJson, isPlainText, randomId, toBase64 } from "./values.js";
-import { button, card, confirmChange, empty, field, heading, input, loaded, muted } from "./widgets.js";
+import { knownSites, unknownSite } from "./sites.js";
+import { confirmDiscard, discard, protect, unsavedAt } from "./unsaved.js";
+import { showValue } from "./versions.js";
+import { badge, button, card, empty, facts, heading, loaded } from "./widgets.js";
 
+/** @typedef {import("./record-store.js").Address} Address */
+/** @typedef {Awaited<ReturnType<typeof load>>} Stored */
 /**
- * Server names by identity, where the caller may know them.
- * @param {string | undefined} site
- * @returns {Promise<Map<string, string>>}
+ * @typedef {object} Actions
+ * @property {import("./page.js").Page} page
+ * @property {(address: Address) => unknown} show displays a record after a write
+ * @property {() => unknown} outdated reloads, and says that a write was refused because the record had changed
+ * @property {(version: Version) => void} remove
  */
-async function authors(site) {
-  /** @type {{peers: Peer[]}} */
-  const { peers } = mayRead("_mesh") ? await get(["peers"], { site, max_age: 60 }) : { peers: [] };
-  return new Map(peers.map((peer) => [peer.id, `${peer.site}/${peer.node}`]));
+/** @typedef {Stored & Actions} OpenRecord */
+
+/** @type {{[merge: string]: string}} */
+const KINDS = { counter: "Counter", log: "Log entry", fields: "Record with independent fields" };
+
+/** @param {Namespace} policy @param {string | undefined} key */
+function whyReadOnly({ name, merge, writers }, key) {
+  if (merge === "log" && key) return "A log entry cannot be changed or deleted.";
+  if (writers === "central" && me().role !== "central") return `Only the centre can change ${name}.`;
+  return mayWrite(name, key) ? undefined : "This token cannot write here.";
 }
 
-/** @param {string} text */
-function decodeBase64(text) {
-  try {
-    return fromBase64(text);
-  } catch {
-    throw new ApiError(400, "bad_value", "the value is not valid Base64");
+/** @param {Address} address its key is empty for a new record */
+async function load(address) {
+  const { namespace, key, site } = address;
+  const policy = (await namespaces()).find(({ name }) => name === namespace);
+  if (!mayRead(namespace)) throw new ApiError(403, "forbidden", `this token cannot read ${namespace}`);
+  if (!policy) throw new ApiError(404, "unknown_namespace", `this server has no namespace named ${namespace}`);
+  const versions = key ? await readVersions(address) : [];
+  const hasShares = policy.merge === "counter" && versions.length > 0;
+  const [schema, sites, names, rights] = await Promise.all([
+    unless(get(["schemas", namespace]), 403, 404),
+    versions.length === 0 && needsSite(policy) ? knownSites() : undefined,
+    versions.length > 1 ? readAuthors(site) : undefined,
+    hasShares ? get(["rights", namespace, key], { site }) : undefined,
+  ]);
+  return {
+    address,
+    policy,
+    versions,
+    sites,
+    isNew: !key,
+    readOnly: whyReadOnly(policy, key || undefined),
+    /** @type {import("./field-inputs.js").Schema | undefined} */
+    schema: schema,
+    /** @type {{server: string, rights: number, reachable?: boolean}[]} */
+    holders: rights?.holders ?? [],
+    /** @param {Version} version */
+    origin: ({ author = "", written_ms }) =>
+      `${names?.get(author) ?? "Written"}${written_ms ? `, ${time(written_ms)}` : " at an unknown time"}`,
+  };
+}
+
+/** @param {Stored} record */
+function summary({ address, policy, versions: [current], readOnly }) {
+  if (!current) return undefined;
+  const hasSize = !isFile(current) && !current.deleted && policy.merge !== "counter";
+  const parts = [
+    `${isFile(current) ? "File" : (KINDS[policy.merge ?? ""] ?? "Record")} ${audienceOf(address, policy)}`,
+    current.written_ms && `written ${time(current.written_ms)}`,
+    hasSize && bytes(bytesOf(current).length),
+  ];
+  const seconds = (Date.parse(current.expires ?? "") - now()) / 1000;
+  return h(
+    "div.actions.note.about",
+    null,
+    h("span", null, parts.filter(Boolean).join(" · ")),
+    current.expires && badge("busy", seconds > 0 ? `Expires in ${duration(seconds)}` : "Due to expire"),
+    readOnly && h("span", null, badge("idle", "Read-only"), " ", readOnly),
+  );
+}
+
+/**
+ * A file, a log entry, or a value that the caller may not change.
+ * @param {OpenRecord} record @param {Version} version
+ */
+function viewer(record, version) {
+  const head = isFile(version) && JSON.parse(version.text ?? "{}");
+  const download = downloadButton(record.address, version, record.page.update);
+  const title = head ? "File" : record.policy.merge === "log" ? "Entry" : "Current value";
+  return () =>
+    card(
+      record.versions.length > 1 ? record.origin(version) : title,
+      [
+        head
+          ? [facts(Object.entries({ Size: bytes(head.size), Type: head.type })), h("footer.stack", null, download())]
+          : h("div.body", null, showValue(version)),
+        version.numbers?.map(({ number, series }) => h("footer.key", null, `Receipt number ${number} of ${series}`)),
+      ],
+      !record.readOnly && button("Delete", () => record.remove(version), "plain.caution"),
+    );
+}
+
+/** @param {OpenRecord} record @returns {() => Child} */
+function formFor(record) {
+  const { address, policy, versions, isNew, readOnly, page } = record;
+  const unsaved = unsavedAt(page.address);
+  if (unsaved instanceof Edit && !readOnly) return editor(record, unsaved);
+  if (isNew && readOnly) return () => empty(readOnly);
+  if (!isNew && versions.length === 0) {
+    const cause = address.site && unknownSite(address.site, record.sites);
+    const usual = "It may have been deleted, have expired, or not have reached this server yet.";
+    return () => empty(`There is no such record ${audienceOf(address, policy)}.`, cause || usual);
   }
+  if (policy.merge === "counter") return counter(record);
+  if (versions.length > 1 && policy.merge !== "log") return resolver(record);
+  if (readOnly || isFile(versions[0])) {
+    const viewers = versions.map((version) => viewer(record, version));
+    return () => [
+      versions.length > 1 && caution(`${versions.length} entries were written with this key. All of them are valid.`),
+      viewers.map((draw) => draw()),
+    ];
+  }
+  const edit = new Edit(record);
+  protect(page.address, edit);
+  return editor(record, edit);
 }
 
 /** @type {View} */
 export function recordView(page) {
-  const name = page.path[1];
-  const { key, site } = page.query;
-  const record = page.poll(0, async () => {
-    const policy = (await namespaces()).find((one) => one.name === name);
-    /** @type {Version[]} */
-    const versions = key === undefined ? [] : (await get(["records", name, key], { site, siblings: "all" })).records;
-    return { policy, versions, names: versions.length > 1 ? await authors(site) : new Map() };
+  const namespace = page.path[1];
+  const { key = "", site } = page.query;
+  const address = { namespace, key, site };
+  const stored = page.poll(0, () => load(address));
+  /** @type {{data: Stored, draw: () => Child} | undefined} */
+  let form;
+  let wasRefused = false;
+
+  function reload(isRefusal = false) {
+    wasRefused = isRefusal;
+    return stored.refresh();
+  }
+
+  /** @param {Namespace} policy @returns {Actions} */
+  const actions = (policy) => ({
+    page,
+    show: (saved) => (key ? reload() : page.replace(link(page.path, { key: saved.key, site: saved.site }))),
+    outdated: () => reload(true),
+    remove: (version) =>
+      confirmWrite(address, policy, {
+        title: `Delete “${key}”`,
+        action: "Delete",
+        body: showValue(version),
+        write: () => ({ op: "delete", etag: version.etag }),
+        done() {
+          if (!page.hasEnded) discard();
+          page.replace(tableLink(namespace, site));
+        },
+        outdated: () => reload(true),
+      }),
   });
-  const list = () => go(["data", name], { site });
 
-  /**
-   * Confirms and sends one write. Its idempotency key makes a second attempt from the same dialog safe.
-   * @param {Parameters<typeof confirmChange>[0]} question @param {string} method @param {string[]} path
-   * @param {() => import("./api.js").Options} options
-   */
-  function write(question, method, path, options) {
-    const id = randomId();
-    confirmChange(question, async () => {
-      const { body, headers } = options();
-      await request(method, ["records", name, ...path], {
-        query: { site },
-        body,
-        headers: { ...headers, "Idempotency-Key": id },
-      });
-      if (method === "DELETE") list();
-      else if (key === undefined) go(["record", name], { key: path[0], site });
-      else record.refresh();
-      return method === "DELETE" ? "Deleted." : "Saved.";
-    });
-  }
-  const logged = `The change replicates to other servers, and is logged${me().token ? ` under the name “${me().token?.name}”` : ""}.`;
-  const keyField = () => key === undefined && field("Key", input("key", "", { required: true }));
-
-  /** @param {Version | undefined} current */
-  function editor(current) {
-    const isBinary = !!current && !current.deleted && !isPlainText(current);
-    /** @type {{[name: string]: string}} */
-    const condition = current ? { "If-Match": `"${current.etag}"` } : { "If-None-Match": "*" };
-    const onsubmit = submit((fields) =>
-      write(
-        { title: `Save “${key ?? fields.key}”?`, body: logged, action: "Save" },
-        "PUT",
-        [key ?? fields.key],
-        () => ({
-          body: isBinary ? decodeBase64(fields.value) : new TextEncoder().encode(fields.value),
-          headers: { ...condition, "Content-Type": fields.type },
-        }),
-      ),
-    );
-    const remove = () =>
-      write(
-        { title: `Delete “${key}”?`, body: logged, action: "Delete", isDestructive: true },
-        "DELETE",
-        [key ?? ""],
-        () => ({ headers: condition }),
-      );
-    const format = (/** @type {{target: HTMLButtonElement}} */ { target }) => {
-      const area = target.form?.querySelector("textarea");
-      if (area) area.value = indent(area.value);
-    };
-    return h(
-      "form.body.stack",
-      { onsubmit, key: current?.etag },
-      keyField(),
-      field(
-        isBinary ? "Value, as Base64 because it is not plain text" : "Value",
-        h("textarea", {
-          name: "value",
-          rows: 8,
-          spellcheck: "false",
-          value: isBinary ? toBase64(bodyOf(current)) : current?.text,
-        }),
-      ),
-      field(
-        "Content type",
-        input("type", current?.content_type || (isBinary ? "application/octet-stream" : "application/json"), {
-          required: true,
-        }),
-      ),
-      h(
-        "div.actions",
-        null,
-        h("button.primary", null, "Save"),
-        !isBinary && isJson(current?.content_type) && h("button.plain", { type: "button", onclick: format }, "Indent"),
-        current && button("Delete", remove, "plain.caution"),
-      ),
-    );
+  function startAgain() {
+    form = undefined;
+    page.update();
+    return reload();
   }
 
-  /** @param {Version | undefined} current */
-  function counter(current) {
-    const onsubmit = submit((fields) =>
-      write(
-        { title: `Add ${fields.by} to “${key ?? fields.key}”?`, body: logged, action: "Add" },
-        "POST",
-        [key ?? fields.key, "increment"],
-        () => ({
-          body: `{"by":${BigInt(fields.by)}}`,
-          headers: { "Content-Type": "application/json" },
-        }),
-      ),
-    );
+  /** @param {Stored} data */
+  function details(data) {
+    if (form?.data !== data) form = { data, draw: formFor({ ...data, ...actions(data.policy) }) };
     return [
-      current && h("pre.value", null, display(current)),
-      h(
-        "form.filters",
-        { onsubmit },
-        keyField(),
-        field("Amount (negative to subtract)", input("by", "", { required: true, pattern: "-?[0-9]+" })),
-        h("button.primary", null, "Add"),
-      ),
-    ];
-  }
-
-  /** @param {NonNullable<typeof record.data>} data */
-  function details({ policy, versions, names }) {
-    const current = versions.at(0);
-    const canWrite = mayWrite(name, key) && (policy?.merge !== "log" || !current);
-    /** @type {import("./conflicts.js").Resolve} */
-    const resolve = (label, method, options) =>
-      write(
-        { title: `Keep ${label}?`, body: `The other versions are discarded. ${logged}`, action: "Keep" },
-        method,
-        [key ?? ""],
-        () => options,
-      );
-    let body;
-    if (canWrite) body = policy?.merge === "counter" ? counter(current) : editor(current);
-    else body = current ? h("pre.value", { tabindex: 0 }, display(current)) : empty("This token cannot write here.");
-    return [
-      versions.length > 1 && conflictCard(versions, policy?.merge, names, canWrite ? resolve : undefined),
-      card(
-        current ? "Current value" : "Value",
-        body,
-        current &&
-          muted([
-            bytes(bodyOf(current).length),
-            current.written_ms ? `, written ${time(current.written_ms)}` : "",
-            canWrite ? "" : ", read-only",
-          ]),
-      ),
+      summary(data),
+      wasRefused && caution("Nothing was done, because someone else has just changed this record. Check it again."),
+      form.draw(),
     ];
   }
 
   return () => [
     heading(
-      key === undefined ? "New record" : h("span.key", null, key),
+      key ? h("span.key", null, key) : "New record",
       [
         ["Data", link(["data"])],
-        [site ? `${name} at ${site}` : name, link(["data", name], { site })],
+        [site ? `${namespace} at ${site}` : namespace, tableLink(namespace, site)],
       ],
-      key !== undefined && button("Reload", record.refresh),
+      key && button("Reload", () => confirmDiscard(startAgain)),
     ),
-    loaded(record, details),
+    loaded(stored, details),
   ];
 }
