@@ -19,7 +19,7 @@ package struct Row {
     /// The line on which the row starts, or its number in a sheet.
     package var line = 0
     var bytes: [UInt8] = []
-    private var cells: [(end: Int, isNumber: Bool)] = []
+    private var cells: [(end: Int, isNumber: Bool, isText: Bool)] = []
 
     package init() {}
 
@@ -36,19 +36,22 @@ package struct Row {
     /// Whether a spreadsheet stored the cell as a number, so that it has a decimal point.
     func isNumber(_ index: Int) -> Bool { index < cells.count && cells[index].isNumber }
 
+    /// Whether the file protects the cell from conversion, as `="417"` does.
+    func isText(_ index: Int) -> Bool { index < cells.count && cells[index].isText }
+
     package mutating func reset(line: Int) {
         self.line = line
         bytes.removeAll(keepingCapacity: true)
         cells.removeAll(keepingCapacity: true)
     }
 
-    package mutating func append(_ cell: Bytes, isNumber: Bool = false) throws(TableError) {
+    package mutating func append(_ cell: Bytes, isNumber: Bool = false, isText: Bool = false)
+        throws(TableError)
+    {
         bytes += cell
         guard bytes.count <= Self.byteCountMax else { throw .rowTooLong(line: line) }
-        guard cells.count < Self.cellCountMax else {
-            throw TableError("the row has more than \(Self.cellCountMax) fields", line: line)
-        }
-        cells.append((bytes.count, isNumber))
+        guard cells.count < Self.cellCountMax else { throw .rowTooWide(line: line) }
+        cells.append((bytes.count, isNumber, isText))
     }
 }
 
@@ -94,6 +97,11 @@ extension Bytes {
     func matches(_ word: String) -> Bool {
         count == word.utf8.count
             && elementsEqual(word.utf8) { ($0.isLetter ? $0 | 0x20 : $0) == $1 }
+    }
+
+    func equalsIgnoringCase(_ other: Bytes) -> Bool {
+        count == other.count
+            && elementsEqual(other) { $0 == $1 || ($0.isLetter && $0 ^ 0x20 == $1) }
     }
 
     mutating func skip(_ text: String) -> Bool {

@@ -11,6 +11,8 @@ package struct Header {
     package let row: Row
     /// The columns to read. Blank ones are left out.
     package let columns: [Column]
+    /// The positions in a row of the required columns.
+    let keyIndexes: [Int]
     /// The number of rows with text above the header.
     let titleCount: Int
     /// The number of fields in the sampled rows, if they all agree.
@@ -33,6 +35,7 @@ package struct Header {
         }
         self.row = row
         columns = all.filter { !$0.name.isEmpty || unnamed.map(\.index) == [$0.index] }
+        keyIndexes = required.compactMap { Self.position(of: $0, in: all.map(\.name)) }
         titleCount = best
         let widths = Set(below.map(\.count))
         commonWidth = widths.count > 1 ? nil : widths.first ?? row.count

@@ -8,6 +8,7 @@ package struct TableOptions {
     package var quoting = Quoting.auto
     /// Whether to remove the padding of values that are not quoted.
     package var trims = true
+    package var summaryRows = SummaryRows.auto
 
     package init() {}
 }
@@ -20,10 +21,15 @@ package struct TableCandidate {
     }
 
     package let origin: Origin
+    let summaryRows: SummaryRows
     let open: (Warnings) throws -> any RowReader
 
-    package init(_ origin: Origin, open: @escaping (Warnings) throws -> any RowReader) {
+    package init(
+        _ origin: Origin, summaryRows: SummaryRows = .auto,
+        open: @escaping (Warnings) throws -> any RowReader
+    ) {
         self.origin = origin
+        self.summaryRows = summaryRows
         self.open = open
     }
 
@@ -36,7 +42,8 @@ package struct TableCandidate {
     ) -> [TableCandidate] {
         let usual = Array((["tsv", "tab"].contains(fileExtension) ? "\t,;|" : ",;\t|").utf8)
         return (options.separator.map { [$0] } ?? usual).map { separator in
-            TableCandidate(.text(separator: separator)) { warnings in
+            TableCandidate(.text(separator: separator), summaryRows: options.summaryRows) {
+                warnings in
                 DelimitedReader(
                     try text(warnings), separator: separator, options: options, warnings: warnings)
             }
@@ -89,12 +96,14 @@ extension Table {
             }
             // With a wrong separator, a failure means nothing. In a sheet it may hide the header.
             if case .sheet = candidate.origin, let failure = sample.failure { throw failure }
-            failure = failure ?? sample.failure
+            if failure == nil || sample.failure?.isRowLimit == true { failure = sample.failure }
             let widest = sample.rows.prefix(10).max { $0.filledCount < $1.filledCount }
             let guess = sample.rows.first { 2 * $0.filledCount > widest?.filledCount ?? 0 }
             if let guess, guess.filledCount > closest?.filledCount ?? 0 { closest = guess }
         }
         if let fallback { return fallback }
+        // The row that is over a limit may be the header.
+        if let failure, failure.isRowLimit { throw failure }
         guard let closest else { throw failure ?? TableError("the file is empty") }
         let names = Header.names(in: closest)
         let missing = required.first { Header.position(of: $0, in: names) == nil } ?? ""

@@ -2,7 +2,7 @@
 
 /// How quotes in a CSV or TSV file are read.
 package enum Quoting: String, CaseIterable, Sendable {
-    /// As `strict`, but a quote that does not enclose a whole field is text.
+    /// As `strict`, but a quote that does not enclose a whole field is text, and `="007"` is `007`.
     case auto
     /// RFC 4180: a field that starts with a quote must end with one.
     case strict
@@ -32,13 +32,16 @@ package final class DelimitedReader: RowReader {
     private var rowWarnings: Set<RowWarning> = []
 
     private enum RowWarning: CaseIterable {
-        case trimmed, literalQuote, swallowedRow
+        case trimmed, literalQuote, swallowedRow, textFormula, byteOrderMark
 
         var message: String {
             switch self {
             case .trimmed: Warnings.trimmed
             case .literalQuote:
                 "a quote that does not enclose its field was kept as text (see --quotes)"
+            case .textFormula:
+                "a value written as =\"…\" was read as the text in its quotes; --quotes strict keeps it whole"
+            case .byteOrderMark: "a byte-order mark, which joining files leaves behind, was removed"
             case .swallowedRow:
                 "a quoted field continues on a line that looks like a row; if the quote is text, use --quotes none"
             }
@@ -97,6 +100,12 @@ package final class DelimitedReader: RowReader {
         innerBreaks = 0
         if !rowWarnings.isEmpty { rowWarnings = [] }
         var index = offset
+        if try byte(at: index) == 0xef, try byte(at: index + 1) == 0xbb,
+            try byte(at: index + 2) == 0xbf
+        {
+            rowWarnings.insert(.byteOrderMark)
+            index += 3
+        }
         while true {
             index = try quotedField(at: index, into: &row) ?? plainField(at: index, into: &row)
             guard let end = try byte(at: index) else { return index }
@@ -112,8 +121,18 @@ package final class DelimitedReader: RowReader {
         while end < buffer.count, buffer[end] != separator, !buffer[end].isLineBreak { end += 1 }
         let text = trims ? buffer[start..<end].trimmed : buffer[start..<end]
         if text.count < end - start { rowWarnings.insert(.trimmed) }
-        try row.append(text)
+        try append(text, to: &row)
         return end
+    }
+
+    /// Exports write `="00417"` so that a spreadsheet does not read the value as a number.
+    private func append(_ field: Bytes, to row: inout Row) throws {
+        var text = field
+        guard field.last == Self.quote, quoting == .auto, text.skip("=\""),
+            text.firstIndex(of: Self.quote) == text.endIndex - 1
+        else { return try row.append(field) }
+        rowWarnings.insert(.textFormula)
+        try row.append(text.dropLast(), isText: true)
     }
 
     private func skipPadding(from start: Int) throws -> Int {
@@ -151,7 +170,7 @@ package final class DelimitedReader: RowReader {
                 text[$0] == 10 || (text[$0] == 13 && buffer[$0 + 1] != 10)
             }
         }
-        try row.append(hasEscapes ? Self.unescaped(text) : text)
+        try append(hasEscapes ? Self.unescaped(text) : text, to: &row)
         return end
     }
 

@@ -21,13 +21,30 @@ struct ColumnProfile {
         }
     }
 
+    /// The most distinct values that count as placeholders, such as `-` and `NULL`.
+    private static let placeholderCountMax = 3
+
     private(set) var filled = 0
+    private(set) var first: Example?
+    /// The lengths of the filled cells, in bytes.
+    private(set) var shortest = Int.max
+    private(set) var longest = 0
+    private(set) var hasProtectedText = false
+    /// Values such as `'00417`, as typed into a spreadsheet.
+    private(set) var apostrophes = Tally()
+    private var doubts = Doubt.allCases.map { _ in Tally() }
+    /// The first distinct values that fit no type.
+    private var words: [[UInt8]] = []
+    /// How many cells hold one of `words`.
+    private var wordCount = 0
+
     private(set) var booleans = 0
-    /// A column of nothing but `NO` may hold countries.
-    private(set) var hasClearBoolean = false
+    private(set) var trues = 0
 
     private(set) var numbers = 0
-    private(set) var hasIdentifier = false
+    private(set) var hasClearAmount = false
+    private(set) var hasFraction = false
+    private(set) var hasOneDecimal = false
     private(set) var formatted = Tally()
     /// Numbers that can be read with only one of the decimal marks.
     private(set) var pointOnly = Tally()
@@ -52,20 +69,60 @@ struct ColumnProfile {
     private(set) var shortYears = Tally()
     private(set) var notDates = Tally()
 
+    subscript(doubt: Doubt) -> Tally { doubts[doubt.rawValue] }
+
+    /// Placeholders differ by language and program, so they are recognised by being few or
+    /// repeated. Beside numbers or dates, `no` is one too.
+    private var placeholders: Int { wordCount + booleans }
+
+    /// Whether `count` cells are at least half of the column, not counting its placeholders.
+    func isMostly(_ count: Int) -> Bool { count > 0 && 2 * count >= filled - placeholders }
+
+    /// The first doubt that nothing settles.
+    func openDoubt(hint: NameHint?) -> Doubt? {
+        Doubt.allCases.first { self[$0].count > 0 && !$0.isSettled(by: self, hint: hint) }
+    }
+
     mutating func add(_ row: Row, at index: Int) {
         let (cell, line) = (row[index].trimmed, row.line)
         guard !cell.isEmpty else { return }
         filled += 1
+        if first == nil { first = Example(text: cell.quoted, line: line) }
+        (shortest, longest) = (min(shortest, cell.count), max(longest, cell.count))
+        hasProtectedText = hasProtectedText || row.isText(index)
         // Once a column is clearly prose, its cells are only counted.
         let typed = numbers + dates + booleans + quantities.count
-        if typed == 0, filled > 1000 { return }
-        let isNumber = addNumber(cell, line: line, isNative: row.isNumber(index))
-        if !isNumber { notNumbers.add(cell, line: line) }
-        if !isNumber, addDate(cell, line: line) { return }
+        if typed == 0, filled - wordCount > 1000 { return }
+        if words.contains(where: { $0[...] == cell }) {
+            wordCount += 1
+        } else if addNumber(cell, line: line, isNative: row.isNumber(index)) {
+            return notDates.add(cell, line: line)
+        } else if addDate(cell, line: line) {
+            return notNumbers.add(cell, line: line)
+        } else {
+            addText(cell, line: line)
+        }
+        notNumbers.add(cell, line: line)
         notDates.add(cell, line: line)
-        if !isNumber, (2...9).contains(cell.count), ColumnType.boolean(cell) != nil {
+    }
+
+    private mutating func addText(_ cell: Bytes, line: Int) {
+        if cell.count <= 9, let value = ColumnType.boolean(cell) {
             booleans += 1
-            hasClearBoolean = hasClearBoolean || cell.count > 2
+            if value { trues += 1 }
+            // Spreadsheets write their booleans in capitals.
+            let isCapitals = cell.count > 2 && cell.allSatisfy { $0 & 0x20 == 0 }
+            if !isCapitals, !cell.matches("true"), !cell.matches("false"), !cell.matches("yes") {
+                doubts[Doubt.word.rawValue].add(cell, line: line)
+            }
+        } else if Self.isQuantity(cell) {
+            quantities.add(cell, line: line)
+        } else if cell.first == UInt8(ascii: "'"), NumberText(cell.dropFirst(), mark: .point) != nil
+        {
+            apostrophes.add(cell, line: line)
+        } else if words.count < Self.placeholderCountMax, cell.count <= 32 {
+            words.append(Array(cell))
+            wordCount += 1
         }
     }
 
@@ -73,13 +130,16 @@ struct ColumnProfile {
         let point = NumberText(cell, mark: .point)
         let hasMark = !isNative && cell.contains { $0 == 0x2c || $0 == 0x2e }
         let comma = hasMark ? NumberText(cell, mark: .comma) : point
-        guard let number = point ?? comma else {
-            if Self.isQuantity(cell) { quantities.add(cell, line: line) }
-            return false
-        }
+        guard let number = point ?? comma else { return false }
         numbers += 1
         if CalendarDate(serial: cell) != nil { serialDays.add(cell, line: line) }
-        hasIdentifier = hasIdentifier || number.isIdentifier
+        // The notation of a native number is the spreadsheet's, so only its length says anything.
+        if let doubt = number.doubt, !isNative || doubt == .code {
+            doubts[doubt.rawValue].add(cell, line: line)
+        }
+        hasClearAmount = hasClearAmount || number.isClearAmount
+        hasFraction = hasFraction || number.hasFraction
+        hasOneDecimal = hasOneDecimal || number.hasOneDecimal
         if number.isFormatted { formatted.add(cell, line: line) }
         if comma == nil { pointOnly.add(cell, line: line) }
         if point == nil { commaOnly.add(cell, line: line) }
@@ -109,6 +169,7 @@ struct ColumnProfile {
             orders.removeAll { order in !readings.contains { $0.order == order } }
         }
         if !text.isISO { localDates.add(cell, line: line) }
+        if text.isUnusual { doubts[Doubt.unusualDate.rawValue].add(cell, line: line) }
         if text.hasShortYear { shortYears.add(cell, line: line) }
         if readings.contains(where: { $0.date != first.date }) {
             orderDependent.add(cell, line: line)

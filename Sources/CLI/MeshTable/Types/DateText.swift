@@ -100,6 +100,17 @@ struct DateText {
     var hasShortYear: Bool { !parts.contains { $0.digits == 4 } }
     var isISO: Bool { separator == 0x2d && parts.map(\.digits) == [4, 2, 2] }
 
+    /// Whether the text looks like a version, or has a year that business data does not.
+    /// The year 9999 commonly means "no end".
+    var isUnusual: Bool {
+        guard !isISO, namedPart == nil, time.isEmpty,
+            let year = parts.first(where: { $0.digits == 4 })
+        else { return false }
+        let isVersion =
+            separator == 0x2e && parts[0].digits == 4 && parts.contains { $0.digits == 1 }
+        return isVersion || !((1900...2100).contains(year.value) || year.value == 9999)
+    }
+
     /// The date, given the order of those that do not show their own. A two-digit year is in
     /// 1969 to 2068.
     func date(in order: DateOrder) -> CalendarDate? {

@@ -19,11 +19,13 @@ struct NumberText {
 
     private var isNegative = false
     private var hasPlus = false
+    /// Whether the sign is written as in `(4)` or `4-`.
+    private var hasLedgerSign = false
     private var whole: Bytes = []
     private var fraction: Bytes = []
     private var exponent: Bytes = []
     private(set) var currency: String?
-    private(set) var isGrouped = false
+    private var groupSeparator: String?
     /// Whether the text needs more than a plain decimal parser.
     private(set) var isFormatted = false
 
@@ -37,13 +39,29 @@ struct NumberText {
     }
 
     var hasFraction: Bool { !fraction.isEmpty }
+    var hasOneDecimal: Bool { fraction.count == 1 }
 
-    /// Whether the digits are likelier a code than a quantity: a postcode with a leading zero,
-    /// a barcode, a telephone number or a part number such as `12E345`.
-    var isIdentifier: Bool {
-        guard fraction.isEmpty, !isGrouped else { return false }
-        return (whole.count > 1 && whole.first == 0x30) || whole.count >= 12
-            || (hasPlus && whole.count >= 7) || exponent.dropFirst().first?.isDigit == true
+    /// Whether only an amount is written like this: `$4`, `-4` or `4.05`.
+    var isClearAmount: Bool {
+        currency != nil || (isNegative && !hasLedgerSign)
+            || (fraction.count > 1 && fraction.first == 0x30)
+    }
+
+    /// What else the text may be, given the characters that its number does not keep.
+    var doubt: Doubt? {
+        guard currency == nil else { return nil }
+        if whole.count > 1, whole.first == 0x30 { return hasFraction ? .separatedCode : .code }
+        if hasFraction {
+            return !isFormatted && fraction.count == 2 && fraction.last == 0x30 ? .version : nil
+        }
+        if !exponent.isEmpty { return .exponent }
+        // The shortest IPv4 address that reads as a number has ten digits.
+        if whole.count >= (hasPlus ? 7 : groupSeparator == "." ? 10 : 12) {
+            return groupSeparator == nil ? .code : .separatedCode
+        }
+        if hasPlus || hasLedgerSign { return .sign }
+        return groupSeparator != nil && whole.count >= (groupSeparator == " " ? 6 : 7)
+            ? .groups : nil
     }
 
     /// The value, if it is a whole number.
@@ -66,6 +84,7 @@ struct NumberText {
     private mutating func readPrefix(_ rest: inout Bytes) {
         if rest.first == UInt8(ascii: "("), rest.last == UInt8(ascii: ")") {
             (rest, isNegative, isFormatted) = (rest.dropFirst().dropLast(), true, true)
+            hasLedgerSign = true
         }
         readSign(&rest)
         readCurrency(&rest)
@@ -122,13 +141,15 @@ struct NumberText {
             size = group.count
             guard size == 3 || (size == 2 && separator == ",") else { return false }
             whole = (Array(whole) + group)[...]
-            (rest, isGrouped, isFormatted) = (after, true, true)
+            (rest, groupSeparator, isFormatted) = (after, separator, true)
         }
         return size == 3
     }
 
     private mutating func readSuffix(_ rest: inout Bytes) {
-        if !isNegative, !hasPlus, rest.skip("-") { (isNegative, isFormatted) = (true, true) }
+        if !isNegative, !hasPlus, rest.skip("-") {
+            (isNegative, hasLedgerSign, isFormatted) = (true, true, true)
+        }
         readCurrency(&rest)
     }
 }

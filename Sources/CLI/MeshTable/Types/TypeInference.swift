@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Decides the type of each column from all of its cells. A doubtful column stays text.
+/// Decides the type of each column from all of its cells.
+///
+/// A column is converted only if every cell fits one type, in one notation, with no open `Doubt`.
+/// One that comes close stays text, with a warning that names the flag that decides.
 struct TypeInference {
     /// A type, and what the user should know about it.
     struct Verdict {
@@ -14,7 +17,7 @@ struct TypeInference {
 
     init(_ options: TypeOptions, profiles: [ColumnProfile]) {
         self.options = options
-        let numeric = profiles.filter { $0.numbers == $0.filled }
+        let numeric = profiles.filter { $0.numbers == $0.filled && $0.openDoubt(hint: nil) == nil }
         let hasPoint = numeric.contains { $0.pointOnly.count > 0 }
         let hasComma = numeric.contains { $0.commaOnly.count > 0 }
         commonMark = hasPoint == hasComma ? nil : hasPoint ? .point : .comma
@@ -25,22 +28,25 @@ struct TypeInference {
         throws(TableError) -> Verdict
     {
         guard let declared else {
-            if column.serialDays.count == column.filled, let example = column.serialDays.first,
-                Self.suggestsDate(name)
-            {
+            if let damage = Self.damage(in: column) { return Verdict(warning: damage) }
+            let hint = NameHint(name)
+            if column.filled == 0 || Self.holdsCodes(column, hint: hint) { return Verdict() }
+            if hint == .date, column.serialDays.count == column.filled, let example = column.first {
                 return Verdict(
                     warning:
                         "kept as text: \(example.description) may be a spreadsheet's day number; give --column '\(name):date' or --column '\(name):number'"
                 )
             }
-            return options.infers
-                ? infer(column, named: name) : Verdict(warning: advice(on: column))
+            guard options.infers else { return Verdict(warning: advice(on: column, hint: hint)) }
+            let verdict = infer(column, named: name, hint: hint)
+            guard verdict.type == .text else { return verdict }
+            return Verdict(warning: verdict.warning.map { "kept as text: \($0)" })
         }
         let verdict =
             switch declared {
             case .text: Verdict()
             case .boolean: Verdict(type: .boolean)
-            case .number: number(column)
+            case .number: number(column, fallback: commonMark)
             case .date: date(column)
             }
         if verdict.type == .text, let reason = verdict.warning {
@@ -49,41 +55,79 @@ struct TypeInference {
         return verdict
     }
 
-    private func infer(_ column: ColumnProfile, named name: String) -> Verdict {
-        var verdict = Verdict()
-        if column.filled == 0 || column.hasIdentifier { return verdict }
-        let remedy = "correct it, or confirm with --column '\(name):text'"
-        if column.booleans == column.filled, column.hasClearBoolean {
-            verdict.type = .boolean
-        } else if let example = column.shortenedCodes.first {
-            verdict.warning = Self.shortened(example)
-        } else if column.numbers == column.filled {
-            verdict = number(column)
-            if case .number(let mark) = verdict.type,
-                let misfit = (mark == .point ? column.commaOnly : column.pointOnly).first
-            {
-                verdict = Verdict(
-                    warning: "\(misfit.description) does not fit --decimal '\(mark.rawValue)'")
-            }
-        } else if column.dates == column.filled {
-            verdict = date(column)
-            if case .date(let order) = verdict.type, !column.orders.contains(order) {
-                verdict = Verdict(warning: "its dates do not fit --date-format")
-            }
-        } else if 2 * column.numbers >= column.filled, let misfit = column.notNumbers.first {
-            verdict.warning = "\(misfit.description) is not a number; \(remedy)"
-        } else if 2 * column.dates >= column.filled, let misfit = column.notDates.first {
-            verdict.warning = "\(misfit.description) is not a date; \(remedy)"
-        } else if 2 * column.quantities.count > column.filled, let first = column.quantities.first {
-            verdict.warning = "\(first.description) has a unit; \(remedy)"
-        } else if column.hasClearBoolean, 2 * column.booleans > column.filled {
-            verdict.warning = "some values are neither true nor false; \(remedy)"
+    /// What a spreadsheet seems to have done to the values before they reached the file.
+    static func damage(in column: ColumnProfile) -> String? {
+        if let example = column.shortenedCodes.first {
+            return
+                "\(example.description) may be a long code that a spreadsheet has rounded; format the column as text there and save again"
         }
-        if verdict.type == .text { verdict.warning = verdict.warning.map { "kept as text: \($0)" } }
+        return column.apostrophes.first.map {
+            "\($0.description) is stored with its apostrophe; remove that if it only marks the cell as text"
+        }
+    }
+
+    /// Whether the column is so clearly text that a warning would be noise.
+    private static func holdsCodes(_ column: ColumnProfile, hint: NameHint?) -> Bool {
+        if column.hasProtectedText { return true }
+        guard column[.code].count > 0, hint != .amount, hint != .date, !column.hasFraction else {
+            return false
+        }
+        return hint == .code || 2 * column[.code].count > column.numbers
+            || column.shortest == column.longest
+    }
+
+    private func infer(_ column: ColumnProfile, named name: String, hint: NameHint?) -> Verdict {
+        let counts: [(kind: ColumnKind, count: Int)] = [
+            (.number, column.numbers), (.date, column.dates), (.boolean, column.booleans),
+        ]
+        guard let kind = counts.first(where: { $0.count == column.filled })?.kind else {
+            guard hint != .code, let misfit = Self.misfit(in: column) else { return Verdict() }
+            return Verdict(
+                warning: "\(misfit); correct it, or confirm with --column '\(name):text'")
+        }
+        let remedy = "give --column '\(name):\(kind.rawValue)' or --column '\(name):text'"
+        if let doubt = column.openDoubt(hint: hint), let example = column[doubt].first {
+            return Verdict(warning: "\(example.description) may be \(doubt.reading); \(remedy)")
+        }
+        if kind == .boolean { return Verdict(type: .boolean) }
+        if hint == .code, let example = column.first {
+            return Verdict(
+                warning: "the name suggests that \(example.description) is a code; \(remedy)")
+        }
+        let verdict = kind == .number ? number(column, fallback: nil) : date(column)
+        if case .number(let mark) = verdict.type,
+            let misfit = (mark == .point ? column.commaOnly : column.pointOnly).first
+        {
+            return Verdict(
+                warning: "\(misfit.description) does not fit --decimal '\(mark.rawValue)'")
+        }
+        if case .date(let order) = verdict.type, !column.orders.contains(order) {
+            return Verdict(warning: "its dates do not fit --date-format")
+        }
         return verdict
     }
 
-    private func number(_ column: ColumnProfile) -> Verdict {
+    /// What keeps a column from the type that most of its values have.
+    private static func misfit(in column: ColumnProfile) -> String? {
+        if column.isMostly(column.numbers), let misfit = column.notNumbers.first {
+            return "\(misfit.description) is not a number"
+        }
+        if column.isMostly(column.dates), let misfit = column.notDates.first {
+            return "\(misfit.description) is not a date"
+        }
+        if 2 * (column.quantities.count + column.numbers) > column.filled,
+            let first = column.quantities.first
+        {
+            return "\(first.description) has a unit"
+        }
+        guard column.booleans > column[.word].count, column.isMostly(column.booleans) else {
+            return nil
+        }
+        return "some values are neither true nor false"
+    }
+
+    /// - Parameter fallback: the decimal mark to assume if the column does not show its own.
+    private func number(_ column: ColumnProfile, fallback: DecimalMark?) -> Verdict {
         if let other = column.otherCurrency.first {
             return Verdict(warning: "\(other.description) has another currency than earlier rows")
         }
@@ -99,11 +143,11 @@ struct TypeInference {
         }
         var notes = column.currency.map { ["the currency '\($0)' is not stored"] } ?? []
         if mark == nil, let example = column.eitherMark.first {
-            guard let commonMark else { return Verdict(warning: Self.ambiguous(example)) }
-            mark = commonMark
+            guard let fallback else { return Verdict(warning: Self.ambiguous(example)) }
+            mark = fallback
             notes.append(
                 """
-                \(example.description) is read with the decimal mark '\(commonMark.rawValue)' of \
+                \(example.description) is read with the decimal mark '\(fallback.rawValue)' of \
                 other columns; confirm with --decimal
                 """)
         }
@@ -130,13 +174,13 @@ struct TypeInference {
     }
 
     /// Why an index would misread a column that is stored as text.
-    private func advice(on column: ColumnProfile) -> String? {
-        if let example = column.shortenedCodes.first { return Self.shortened(example) }
-        if 2 * column.dates > column.filled, let example = column.localDates.first {
+    private func advice(on column: ColumnProfile, hint: NameHint?) -> String? {
+        guard hint != .code, column.openDoubt(hint: hint) == nil else { return nil }
+        if column.isMostly(column.dates), let example = column.localDates.first {
             return
                 "dates such as \(example.description) are stored as text and will not sort by date; use --types, with --date-format if the order is ambiguous"
         }
-        guard 2 * column.numbers >= column.filled else { return nil }
+        guard column.isMostly(column.numbers) else { return nil }
         if let example = column.formatted.first {
             return
                 "numbers such as \(example.description) are stored as text that queries cannot read as numbers; use --types, with --decimal ',' for a decimal comma"
@@ -145,21 +189,7 @@ struct TypeInference {
         return Self.ambiguous(example)
     }
 
-    private static func suggestsDate(_ name: String) -> Bool {
-        let hints = [
-            "date", "datum", "fecha", "day", "since", "until", "due", "expires", "expiry",
-            "created", "updated",
-        ]
-        return name.lowercased().split { !$0.isLetter }.contains { word in
-            hints.contains(String(word)) || word.hasSuffix("date") || word.hasSuffix("datum")
-        }
-    }
-
     private static func ambiguous(_ example: ColumnProfile.Example) -> String {
         "\(example.description) may have a decimal mark or a thousands separator; give --decimal '.' or --decimal ','"
-    }
-
-    static func shortened(_ example: ColumnProfile.Example) -> String {
-        "\(example.description) may be a long code that a spreadsheet has rounded; format the column as text there and save again"
     }
 }

@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// What happens to rows that look like totals or notes.
+package enum SummaryRows: String, CaseIterable, Sendable {
+    /// Skips them if the table proves what they are, and otherwise reads them with a warning.
+    case auto
+    case keep
+    case skip
+}
+
+/// Tells data from the repeated headers, totals and notes below a table's header.
+struct RowClassifier {
+    enum Verdict {
+        case read(warning: String?)
+        case skip(warning: String?)
+    }
+
+    private enum Confidence { case possible, certain }
+
+    private static let totalLabels = [
+        "total", "totals", "subtotal", "sub-total", "sub total", "grand total", "sum", "summe",
+        "gesamt", "gesamtsumme", "zwischensumme", "ergebnis", "gesamtergebnis", "sous-total",
+        "total général", "total general", "totaal", "subtotaal", "totale", "subtotale",
+    ]
+
+    private let header: Header
+    private let policy: SummaryRows
+    /// The fewest fields that a data row can have.
+    private let widthMin: Int
+    private var sums: ColumnSums
+    private var hasSeenTotal = false
+    private var hasKeyWithSpace = false
+    /// Whether a blank row or a total has come since the last data row.
+    private var follows = (blank: false, total: false)
+
+    init(header: Header, isSheet: Bool, policy: SummaryRows) {
+        self.header = header
+        self.policy = policy
+        widthMin = isSheet ? 0 : (header.columns.last?.index ?? 0) + 1
+        sums = ColumnSums(width: header.row.count)
+    }
+
+    /// Takes every row below the header, in order.
+    ///
+    /// - Throws: at a second header that puts the columns in another order.
+    mutating func classify(_ row: Row) throws(TableError) -> Verdict {
+        guard let first = (0..<row.count).first(where: { !row[$0].allSatisfy(\.isSpace) }) else {
+            follows.blank = true
+            return .skip(warning: nil)
+        }
+        if let verdict = try repeatedHeader(row) { return verdict }
+        if policy == .keep { return .read(warning: nil) }
+        let isAlone = (first + 1..<row.count).allSatisfy { row[$0].isEmpty }
+        let asTotal = total(row, first: first)
+        let confidence = asTotal ?? (isAlone ? note(row, text: row[first]) : nil)
+        let kind = asTotal == nil ? "a heading or a note" : "a total"
+        if confidence == .certain || (confidence != nil && policy == .skip) {
+            if asTotal != nil {
+                sums.endSection()
+                (hasSeenTotal, follows.total) = (true, true)
+            }
+            return .skip(warning: "\(kind) was skipped; --summary-rows keep reads it as data")
+        }
+        sums.add(row)
+        follows = (false, false)
+        guard confidence == nil else {
+            return .read(
+                warning:
+                    "this row may be \(kind), but was read as data; give --summary-rows skip or keep"
+            )
+        }
+        hasKeyWithSpace = hasKeyWithSpace || header.keyIndexes.contains { row[$0].contains(0x20) }
+        return .read(warning: nil)
+    }
+
+    private func repeatedHeader(_ row: Row) throws(TableError) -> Verdict? {
+        let key = header.keyIndexes.first ?? 0
+        let name = header.row[key]
+        guard let found = (0..<row.count).first(where: { row[$0].equalsIgnoringCase(name) })
+        else { return nil }
+        let names = header.columns.map { $0.name.lowercased() }
+        let cells = header.columns.map { row[$0.index].trimmed.string.lowercased() }
+        guard names.count > 1, cells.sorted() == names.sorted() else {
+            let isLikely = found == key || Set(cells).intersection(names).count > 1
+            return isLikely ? .read(warning: "this row may be a header, but was read as data") : nil
+        }
+        guard cells == names else {
+            throw TableError(
+                "a second header has the columns in another order; import each part as its own file",
+                line: row.line)
+        }
+        return .skip(warning: "a repetition of the header was skipped")
+    }
+
+    private func canBeRecord(_ row: Row) -> Bool {
+        row.count >= widthMin && header.keyIndexes.contains { !row[$0].isEmpty }
+    }
+
+    /// A total is certain if its numbers add up, or if it is labelled and cannot be a record.
+    private func total(_ row: Row, first: Int) -> Confidence? {
+        let label = row[first].prefix { $0 != UInt8(ascii: ":") }.trimmed
+        let isRecord = canBeRecord(row)
+        if isRecord, !header.keyIndexes.contains(first) { return nil }
+        let isLabelled = Self.isTotalLabel(label)
+        let hasLabel = isLabelled || Self.mentionsTotal(label)
+        guard hasLabel || !isRecord else { return nil }
+
+        let values = (first + (hasLabel ? 1 : 0)..<row.count).filter { !row[$0].isEmpty }
+        let isNumeric = values.allSatisfy { index in
+            DecimalMark.allCases.contains { NumberText(row[index].trimmed, mark: $0) != nil }
+        }
+        guard isNumeric, !values.isEmpty else { return isLabelled && isRecord ? .possible : nil }
+        let hasGaps = row.filledCount < header.columns.count
+        let sumCount = values.count { sums.isSum(row[$0], at: $0) }
+        // A row of totals may also hold averages. One row above is too few to tell by.
+        let addsUp = sumCount >= (hasGaps ? 1 : values.count) && sums.rowCount > 1
+        guard isRecord else { return isLabelled || (addsUp && first > 0) ? .certain : nil }
+        if addsUp { return isLabelled || hasGaps || hasSeenTotal ? .certain : .possible }
+        return isLabelled || hasGaps ? .possible : nil
+    }
+
+    /// A note is certain if it is a phrase that stands apart from the data and is unlike a key.
+    private func note(_ row: Row, text: Bytes) -> Confidence? {
+        guard header.columns.count > 1 else { return nil }
+        let isPhrase = text.contains(0x20)
+        guard canBeRecord(row) else {
+            return isPhrase && (follows.blank || follows.total) ? .certain : nil
+        }
+        if isPhrase, !hasKeyWithSpace { return follows.total ? .certain : .possible }
+        let isWord = header.columns.count > 2 && !text.contains(where: \.isDigit)
+        return isWord || follows.total ? .possible : nil
+    }
+
+    private static func isTotalLabel(_ text: Bytes) -> Bool {
+        text.last?.isLetter == true && totalLabels.contains(where: text.matches)
+    }
+
+    /// Matches `Total drinks` and `Drinks Total`.
+    private static func mentionsTotal(_ text: Bytes) -> Bool {
+        guard let first = text.firstIndex(of: 0x20), let last = text.lastIndex(of: 0x20) else {
+            return false
+        }
+        return isTotalLabel(text[..<first]) || isTotalLabel(text[(last + 1)...])
+    }
+}
