@@ -69,6 +69,15 @@ package indirect enum Condition: Hashable, Sendable {
         }
     }
 
+    /// The longest prefix that the condition requires of every key.
+    package var keyPrefix: [UInt8] {
+        switch self {
+        case .all(let parts): parts.map(\.keyPrefix).max { $0.count < $1.count } ?? []
+        case .field(let path, .begins(let prefix)) where path == .key: Array(prefix.utf8)
+        default: []
+        }
+    }
+
     /// The number of levels below this one.
     package var depth: Int {
         switch self {

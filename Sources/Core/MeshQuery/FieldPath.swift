@@ -19,6 +19,8 @@ package struct FieldPath: Hashable, Sendable, CustomStringConvertible {
     package static let site = FieldPath(list: nil, names: ["_site"])
     /// The value as a whole where it is no object, else its member `value`: that of a counter.
     package static let value = FieldPath(list: nil, names: ["_value"])
+    /// The time of the write, in milliseconds since 1970. Only a scan provides it.
+    package static let written = FieldPath(list: nil, names: ["_written_ms"])
 
     /// Names both parts.
     package init(list: [String]?, names: [String]) {

@@ -64,6 +64,23 @@ package struct Query: Hashable, Sendable {
         }
     }
 
+    /// Permission to read the records themselves if no index covers the query.
+    package enum Scan: Hashable, Sendable {
+        case start
+        case resume(token: String)
+
+        /// Reads `true` or a token; nil for `false`.
+        static func parse(_ text: String) throws(QueryRefusal) -> Scan? {
+            if let flag = Bool(text) { return flag ? .start : nil }
+            guard text.utf8.count == 32, text.allSatisfy(\.isHexDigit) else {
+                throw QueryRefusal(
+                    "scan must be true, false or the 'resume' of the previous response, not '\(text)'"
+                )
+            }
+            return .resume(token: text)
+        }
+    }
+
     package let namespace: String
     package var condition = Condition.nothing
     /// What the text is to hold, as it was typed.
@@ -81,6 +98,7 @@ package struct Query: Hashable, Sendable {
     /// Whether all that is found is counted.
     package var wantsTotal = false
     package var sites: Sites
+    package var scan: Scan?
 
     /// Asks for all.
     package init(_ namespace: String, at sites: Sites) {
@@ -116,6 +134,18 @@ package struct Query: Hashable, Sendable {
 
         /// Each field once, in the order of use.
         package var fields: [FieldPath] { uses.map(\.path).distinct }
+    }
+
+    /// Whether an index gives the result of a scan with less work.
+    ///
+    /// It searches only some fields, and the records are already stored in key order.
+    package func benefits(from definition: IndexDefinition) -> Bool {
+        let isListing: Bool = uses.allSatisfy { use in
+            if case .begins? = use.test { return use.path == .key }
+            return use.path == .key && use.purpose == .sort
+        }
+        return text == nil && (wantsTotal || !isListing)
+            && Missing(namespace, uses: uses, wantsText: false, in: definition) == nil
     }
 
     /// Throws `Missing` unless the indexes cover the query.

@@ -7,7 +7,7 @@ package enum QueryParameters {
     /// The parameters of a plain list.
     package static let listNames = ["site", "prefix", "after", "limit", "values"]
     /// The parameters that turn a list into a query, besides filters.
-    package static let queryNames = ["order", "select", "text", "facets", "total", "page"]
+    package static let queryNames = ["order", "select", "text", "facets", "total", "page", "scan"]
 
     /// A parameter that the API reports with an error code of its own.
     package enum Failure: Error {
@@ -24,7 +24,8 @@ package enum QueryParameters {
 
     /// Whether a parameter with the name of an option can only be a filter, as in `total=gt.5`.
     package static func mayRepeat(_ parameter: Parameter) -> Bool {
-        ["limit", "values", "total", "page"].contains(parameter.name) && resemblesFilter(parameter)
+        ["limit", "values", "total", "page", "scan"].contains(parameter.name)
+            && resemblesFilter(parameter)
     }
 
     /// Whether a parameter is a filter, even if its field has the name of an option.
@@ -32,6 +33,7 @@ package enum QueryParameters {
     /// `site=eq.north` is one. `site=lt.vilnius` names a site, unless a field `site` is indexed.
     package static func isFilter(_ parameter: Parameter, _ definition: IndexDefinition?) -> Bool {
         guard (listNames + queryNames).contains(parameter.name) else { return true }
+        if mayRepeat(parameter), queryNames.contains(parameter.name) { return true }
         let isIndexed = definition?.kind(of: FieldPath(list: nil, names: [parameter.name])) != nil
         let isFreeText = ["prefix", "after", "text"].contains(parameter.name)
         let isEquality = ["eq.", "neq.", "in.("].contains { parameter.value.hasPrefix($0) }
@@ -66,6 +68,7 @@ package enum QueryParameters {
                 }
                 query.wantsTotal = flag
             case "page": query.page = try PageToken(parsing: value)
+            case "scan": query.scan = try Query.Scan.parse(value)
             default:
                 guard value.utf8.contains(UInt8(ascii: ".")) else {
                     throw Failure.unknown(name: name, value: value)

@@ -40,11 +40,12 @@ package struct QueryReader {
             case "total": query.wantsTotal = try json.bool()
             case "site": query.sites = try Self.sites(try json.text())
             case "values": query.hasValues = try json.bool()
+            case "scan": query.scan = try Query.Scan.parse(try Scalar(reading: &json).words)
             default:
                 throw QueryRefusal(
                     """
                     unknown member '\(name)'; a query has selector, text, join, sort, fields, \
-                    facets, limit, page, total, site and values
+                    facets, limit, page, total, site, values and scan
                     """)
             }
         }

@@ -17,6 +17,41 @@ extension FieldIndex {
         return try explainingErrors(in: query.namespace) { try find(query, patience) }
     }
 
+    /// Runs one turn of a query that permits a scan. It waits for the disk.
+    ///
+    /// - Parameter mayUseIndex: false if the caller may read only some keys, because the warnings
+    ///   of an index describe all records.
+    package func scan(_ query: Query, mayUseIndex: Bool) throws -> QueryAnswer {
+        guard query.join == nil, query.facets.isEmpty else {
+            throw QueryRefusal("facets and joins need an index, and cannot be combined with scan")
+        }
+        let declared: IndexDefinition? = try definition(of: query.namespace)
+        if mayUseIndex, query.scan == .start, let declared, query.benefits(from: declared) {
+            // A scan serves while the index is being built.
+            do { return try answer(query, patience: .milliseconds(100)) } catch is IndexIncomplete {
+            }
+        }
+        do {
+            return try explainingErrors(in: query.namespace) { try takeTurn(query, declared) }
+        } catch let error as SQLError where error.primaryCode == SQLITE_FULL {
+            throw QueryRefusal(
+                "the scan needs more than \(Shortlist.bytesMax >> 20) MiB; lower the limit, or index its fields"
+            )
+        }
+    }
+
+    private func takeTurn(_ query: Query, _ declared: IndexDefinition?) throws -> QueryAnswer {
+        var scan: RecordScan =
+            try query.scan == .start
+            ? RecordScan(query, declared: declared, in: store) : scans.take(resumedBy: query)
+        try scan.takeTurn(in: store)
+        var answer: QueryAnswer = try scan.shortlist.page(from: store)
+        if query.wantsTotal { answer.total = scan.shortlist.matchCount }
+        if !scan.isFinished { answer.next = nil }
+        answer.scan = (scan.readCount, scan.isFinished ? nil : scans.pause(scan, of: query))
+        return answer
+    }
+
     /// Waits a moment for the indexes that a query needs, where they are being built.
     package func prepare(for query: Query) throws {
         try query.check { try definition(of: $0) }

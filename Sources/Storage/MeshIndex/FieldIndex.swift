@@ -11,6 +11,7 @@ package final class FieldIndex: Sendable {
     let store: Store
     package let follower: IndexFollower
     package let turns = InsightTurns()
+    let scans = PausedScans()
 
     /// - Parameter path: nil keeps the index in memory.
     package init(of store: Store, path: String?, observer: (any IndexObserver)? = nil) {
@@ -28,6 +29,10 @@ package final class FieldIndex: Sendable {
     /// Applies the changes since the last call.
     package func catchUp() throws { try follower.catchUp() }
 
-    /// Shrinks the index's files by a bounded amount. Call about once a second.
-    package func maintain() { follower.maintain() }
+    /// Shrinks the index's files by a bounded amount, and drops abandoned scans. Call about once
+    /// a second.
+    package func maintain() {
+        follower.maintain()
+        scans.removeExpired()
+    }
 }

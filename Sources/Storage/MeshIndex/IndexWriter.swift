@@ -26,13 +26,22 @@ struct IndexWriter {
     /// Replaces the rows of a key; nil removes them. Scopes of earlier policies are ignored.
     mutating func put(_ state: KeyState?, of key: RecordKey, in scope: Scope) throws {
         guard IndexTables.audience(of: scope) == tables.audience else { return }
-        let site = if case .site(let name) = scope.audience { name } else { "" }
-        let identity: [SQLValue] = [.text("\(key)"), .text(site)]
+        let identity: [SQLValue] = Self.identity(of: key, in: scope)
         try remove(identity)
         for (entry, version) in (state?.listed ?? []).enumerated() {
             try add(
                 tables.extraction.extract(version.record.body), identity + [.int(Int64(entry))])
         }
+    }
+
+    /// Adds a row that the tables do not have yet.
+    mutating func add(_ extract: Extract, of name: KeyName, entry: Int) throws {
+        try add(extract, Self.identity(of: name.key, in: name.scope) + [.int(Int64(entry))])
+    }
+
+    private static func identity(of key: RecordKey, in scope: Scope) -> [SQLValue] {
+        let site = if case .site(let name) = scope.audience { name } else { "" }
+        return [.text("\(key)"), .text(site)]
     }
 
     func finish() throws {

@@ -34,6 +34,8 @@ package struct QueryAnswer: Sendable {
     package var warnings: [FieldWarning] = []
     /// The instructions that SQLite ran in the index, to within ten for each statement.
     package var steps = 0
+    /// How many records a scan has read, and its token if the result is still provisional.
+    package var scan: (read: Int, resume: String?)?
     var indexUse: IndexUse?
 }
 
@@ -67,9 +69,6 @@ struct QueryRun {
         }
         self.warnings = warnings
         sql = try QuerySQL(query, own: own, joined: other)
-        if let cursor = query.page.cursor, sql.isRanked || !cursor.fits(query.orders) {
-            throw QueryRefusal("the page token belongs to a query with another sort order")
-        }
     }
 
     func answer(_ meter: StepMeter) throws -> QueryAnswer {

@@ -12,10 +12,7 @@ struct TextSearch {
     let fragments: [String]
 
     init(_ text: String, _ parts: IndexDefinition.Parts) throws {
-        let words = Self.words(of: try TextFolding.fold(text))
-        guard words.count <= Self.wordsMax else {
-            throw QueryRefusal("a search can have at most \(Self.wordsMax) words")
-        }
+        let words: [String] = try Self.foldedWords(of: text)
         let phrases: [String]
         switch parts {
         case .words:
@@ -27,6 +24,14 @@ struct TextSearch {
             fragments = words.filter { $0.unicodeScalars.count < 3 }
         }
         expression = phrases.isEmpty ? nil : phrases.joined(separator: " ")
+    }
+
+    static func foldedWords(of text: String) throws -> [String] {
+        let folded: [String] = words(of: try TextFolding.fold(text))
+        guard folded.count <= wordsMax else {
+            throw QueryRefusal("a search can have at most \(wordsMax) words")
+        }
+        return folded
     }
 
     /// Splits on scalars: to SQLite a quote is a quote, whatever accent follows it.

@@ -142,6 +142,9 @@ package protocol RecordSnapshot: RecordIndex {
     /// The live versions of a key, each with where the feed told of it.
     func versions(of key: KeyName) throws -> [(held: HeldVersion, position: FeedPosition)]
 
+    /// Keys of a scope that have live versions and sort before `end`, in descending order.
+    func keys(in scope: Scope, before end: [UInt8], limit: Int) throws -> [[UInt8]]
+
     /// Keys of a scope that have live versions, in their order, from one on.
     func keys(in scope: Scope, from start: [UInt8], including: Bool, limit: Int) throws -> [[UInt8]]
 

@@ -179,6 +179,11 @@ final class DictionarySnapshot: RecordSnapshot {
             }.prefix(limit))
     }
 
+    func keys(in scope: Scope, before end: [UInt8], limit: Int) -> [[UInt8]] {
+        keys(in: scope, from: [], including: true, limit: .max)
+            .filter { $0.lexicographicallyPrecedes(end) }.suffix(limit).reversed()
+    }
+
     func contested(
         in scope: Scope, after start: [UInt8], limit: Int
     ) -> (keys: [[UInt8]], next: [UInt8]?) {

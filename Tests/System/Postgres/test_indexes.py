@@ -60,6 +60,16 @@ class Indexes(StoreTest):
         self.assertTrue(file.samefile(link))
         self.assertEqual(on_disk(standby, "SELECT '{}'"), table)
 
+    def test_a_scan_reads_keys_in_both_directions(self):
+        _, holder = self.serve()
+        keys = sorted(f"k{number}" for number in range(70))
+        writes = [{"op": "put", "key": key, "value": 1} for key in ["a", *keys, "z"]]
+        holder.http("POST", "/v1/batch", {"namespace": "menu", "writes": writes})
+        holder.http("DELETE", f"/v1/records/menu/{keys.pop(5)}")
+        for order, expected in (("asc", keys), ("desc", keys[::-1])):
+            result = holder.http("GET", f"/v1/records/menu?scan=true&prefix=k&limit=100&order=_key.{order}").json()
+            self.assertEqual([record["key"] for record in result["records"]], expected)
+
     def test_a_standby_follows_writes_and_erasures_and_takes_over_with_its_index(self):
         centre, first = self.serve(standbys=1)
         second = centre.hosts[1]

@@ -189,6 +189,13 @@ class Partitioned(unittest.TestCase):
         self.assertEqual(self.ctl("query", "prices", "--site=*").returncode, 0)
         self.assertIn("there is no partition 'p9'", self.ctl("digest", "--partition=p9").stderr)
 
+    def test_a_scan_reaches_one_site_anywhere_and_marks_all_sites_as_partial(self):
+        path = "/v1/records/sales?scan=true&site="
+        self.assertEqual({one["site"] for one in self.p2.http("GET", path + LOW).json()["records"]}, {LOW})
+        self.assertEqual([gap["partition"] for gap in self.p2.http("GET", path + "*").json()["missing"]], ["p1"])
+        self.assertIn(f"sales@site/{LOW}".encode(), self.p2.http("GET", "/v1/scopes/sales?prefix=a").body)
+        self.assertEqual(self.p2.http("GET", "/v1/scopes/sales?prefix=none").json()["scopes"], [])
+
     def test_a_join_with_a_namespace_of_the_sites_is_marked(self):
         query = {"site": "*", "selector": {"cents": 7}, "join": {"namespace": "sales", "key": "{cents}"}}
         eventually(lambda: self.p2.http("POST", "/v1/query/prices", query).status == 200, "the index")

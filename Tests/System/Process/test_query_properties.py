@@ -38,6 +38,7 @@ class QueryProperties(unittest.TestCase):
 
     def setUp(self):
         self.random = random.Random(f"{SEED} {self.id()}")
+        self.options = {}
         # Each test replaces and deletes records, so the index is also checked after updates.
         writes = []
         for key in (f"k{number:02}" for number in range(80)):
@@ -84,17 +85,23 @@ class QueryProperties(unittest.TestCase):
 
     def pages(self, fetch):
         """The keys of all pages, and the first response."""
-        first = page = self.ok(fetch({}))
+
+        def final(options):
+            result = self.ok(fetch(self.options | options))
+            token = result.get("scan", {}).get("resume")
+            return final(options | {"scan": token}) if token else result
+
+        first = page = final({})
         keys = [record["key"] for record in page["records"]]
         while "page" in page:
-            page = self.ok(fetch({"page": page["page"]}))
+            page = final({"page": page["page"]})
             keys += [record["key"] for record in page["records"]]
         return keys, first
 
     def check_selector(self):
         selector, order, facet = self.selector(list(KINDS)), self.order(), self.random.choice(list(KINDS))
         query = {"selector": selector, "sort": [{name: "desc" if down else "asc"} for name, down in order], "limit": 23}
-        if counts := self.random.random() < 0.4:
+        if counts := self.random.random() < 0.4 and not self.options:
             query |= {"total": True, "facets": [facet]}
         found = {key: one for key, one in self.records.items() if model.selects(selector, one, ALL_KINDS)}
         keys, first = self.pages(lambda page: self.server.http("POST", "/v1/query/mixed", query | page))
@@ -153,6 +160,13 @@ class QueryProperties(unittest.TestCase):
 
     def test_url_filters(self):
         for _ in range(ROUNDS):
+            self.check_filter()
+
+    def test_scans(self):
+        # Every key matches this search, which keeps the index from being used.
+        self.options = {"scan": "true", "text": "k"}
+        for _ in range(ROUNDS // 2):
+            self.check_selector()
             self.check_filter()
 
     def test_sql(self):

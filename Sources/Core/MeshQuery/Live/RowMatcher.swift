@@ -130,7 +130,7 @@ package struct RowMatcher {
 }
 
 extension [UInt8] {
-    func hasRun(_ run: ArraySlice<UInt8>) -> Bool {
+    package func hasRun(_ run: ArraySlice<UInt8>) -> Bool {
         guard let first = run.first else { return true }
         return indices.contains { self[$0] == first && self[$0...].starts(with: run) }
     }

@@ -19,6 +19,11 @@ struct QueryErrors {
         case let refusal as QueryRefusal: MeshError(.badSelector, refusal.description)
         case let refusal as InsightRefusal: MeshError(.badSelector, refusal.reason)
         case let missing as Query.Missing: MeshError(.needsIndex, advice(on: missing))
+        case is ScanExpired:
+            MeshError(
+                .preconditionFailed,
+                "the scan token was used, has expired or is from another server; start again with scan=true"
+            )
         case is InsightsBusy: MeshError(.busy, "too many SQL statements are waiting; try again")
         case let building as IndexIncomplete:
             MeshError(
@@ -31,6 +36,9 @@ struct QueryErrors {
 
     /// Suggests a command that adds the missing fields and keeps the existing ones.
     private func advice(on missing: Query.Missing) -> String {
+        if missing.fields.contains(.written) {
+            return "no index has the time of a write; add scan=true to use '\(FieldPath.written)'"
+        }
         let name = missing.namespace
         let known =
             store.attempt("read an index definition") { try index.definition(of: name) } ?? nil

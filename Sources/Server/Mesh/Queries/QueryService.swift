@@ -45,13 +45,22 @@ public struct QueryService: Sendable {
     package func result(of query: Query, as access: Access) throws -> (json: [UInt8], tag: String) {
         try authorize(query, access)
         do {
-            let json = QueryWriter.json(try queryEngine.index.answer(query), query)
+            let index: FieldIndex = queryEngine.index
+            let answer: QueryAnswer =
+                try query.scan == nil
+                ? index.answer(query)
+                : index.scan(query, mayUseIndex: access.mayRead(query.namespace))
+            let json = QueryWriter.json(answer, query)
             return (json, QueryWriter.tag(of: json))
         } catch { throw explain(error) }
     }
 
     /// Starts a live query. Blocks.
     package func follow(_ query: Query, as access: Access) throws -> LiveQuery {
+        guard query.scan == nil else {
+            throw MeshError(
+                .badSelector, "a live query needs an index, and cannot be combined with scan")
+        }
         try authorize(query, access)
         let index: FieldIndex = queryEngine.index
         do {
@@ -70,8 +79,10 @@ public struct QueryService: Sendable {
             throw MeshError(.badValues, "a query cannot both omit values and select their fields")
         }
         let site: String? = if case .one(let name) = query.sites { name } else { nil }
+        // A scan reads no record outside its prefix.
+        let prefix: [UInt8] = query.scan == nil ? [] : query.condition.keyPrefix
         for namespace in query.namespaces {
-            try access.requireReading(namespace)
+            try access.requireReading(namespace, prefix)
             _ = try ScopeResolver(store: store).scope(of: namespace, site: site)
         }
     }

@@ -31,6 +31,10 @@ package enum QueryWriter {
                 bytes.append(UInt8(ascii: "}"))
             }
         }
+        if let scan = answer.scan {
+            let resume: String = scan.resume.map { ",\"resume\":\"\($0)\"" } ?? ""
+            bytes += ",\"scan\":{\"read\":\(scan.read)\(resume)}".utf8
+        }
         end(&bytes, warnings: answer.warnings)
         return bytes
     }
@@ -72,6 +76,12 @@ package enum QueryWriter {
             bytes += Array(",\"site\":\"\(site)\"".utf8)
         }
         bytes += Array(",\"etag\":\"\(hit.state.etag)\"".utf8)
+        let record = hit.version.record
+        bytes += ",\"written_ms\":\(record.stamp.milliseconds),\"content_type\":".utf8
+        JSONText.append(Array(record.contentType.utf8), to: &bytes)
+        if let end = hit.state.lifetime?.last.endMilliseconds {
+            bytes += ",\"expires\":\"\(ExpiryDate.text(milliseconds: end))\"".utf8
+        }
         let others = hit.state.versions.count - 1
         if others > 0 { bytes += Array(",\"siblings\":\(others)".utf8) }
         if others > 0, hit.state.listed.count > 1 { bytes += ",\"twin\":true".utf8 }
@@ -84,7 +94,6 @@ package enum QueryWriter {
             }
         }
         guard let fields else { return }
-        let record = hit.version.record
         if ValueSchema.isJSON(record.contentType) {
             let value = fields.isEmpty ? nil : Projection.object(of: record.body, with: fields)
             bytes += ",\"value\":".utf8

@@ -77,17 +77,30 @@ package struct Namespaces: Sendable {
     }
 
     /// The scopes in which this server holds live records of a namespace.
-    package func scopes(of namespace: String, as access: Access) throws -> ScopesView {
-        try access.requireReading(namespace)
+    package func scopes(of namespace: String, prefix: [UInt8], as access: Access) throws
+        -> ScopesView
+    {
+        try access.requireReading(namespace, prefix)
         let scopes: [ScopesView.Entry] = try store.scopes()
             .filter { $0.namespace == namespace && !store.fleet.isWithdrawn($0) }
             .map { scope in
-                let hidden: Int = try FileParts(of: scope, in: store).count()
-                return ScopesView.Entry(
-                    scope: scope.description, records: try store.liveCount(in: scope) - hidden)
+                ScopesView.Entry(
+                    scope: scope.description, records: try count(in: scope, prefix: prefix))
             }
         if scopes.isEmpty { _ = try ScopeResolver(store: store).scope(of: namespace, site: nil) }
         return ScopesView(scopes: scopes.filter { $0.records > 0 }.sorted { $0.scope < $1.scope })
+    }
+
+    /// No count is stored for a prefix, so its keys are counted up to the size of a page.
+    private func count(in scope: Scope, prefix: [UInt8]) throws -> Int {
+        if prefix.isEmpty {
+            return try store.liveCount(in: scope) - FileParts(of: scope, in: store).count()
+        }
+        let limit: Int = RecordReader.pageSizes.upperBound
+        return try store.read {
+            try $0.keys(in: scope, from: prefix, including: true, limit: limit)
+        }
+        .count { $0.starts(with: prefix) && !$0.starts(with: FilePart.prefix) }
     }
 
     /// Whether any policy of a namespace has let the servers of sites write it.

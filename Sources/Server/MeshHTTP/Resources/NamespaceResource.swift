@@ -24,7 +24,9 @@ struct NamespaceResource: Sendable {
     }
 
     func scopes(_ call: Call) async throws -> Response {
-        var response: Response = try .json(try service.scopes(of: call.name, as: call.access))
+        let prefix: [UInt8] = Array((call.request.parameter("prefix") ?? "").utf8)
+        var response: Response = try .json(
+            try service.scopes(of: call.name, prefix: prefix, as: call.access))
         try response.markStale(try await freshness.staleSites(of: [call.name], as: call.access))
         return response
     }
@@ -65,6 +67,11 @@ extension NamespaceResource {
             .GET, "/v1/scopes/\(.namespace)",
             summary: "List the scopes in which a namespace has records, in all partitions.",
             permission: .authenticated, placement: .gathered { try await $0.scopes() },
+            parameters: [
+                .query(
+                    "prefix", "Count only keys with this prefix, up to 1000 in each scope.",
+                    schema: .anyText)
+            ],
             responses: [.ok(PartitionSchemas.scopes)],
             handler: .task { try await $0.namespaces.scopes($1) }),
         Route(

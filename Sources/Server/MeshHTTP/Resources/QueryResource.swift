@@ -173,6 +173,9 @@ extension QueryResource {
                 .query(
                     "page", "The `page` of the previous response.",
                     schema: ["type": "string", "minLength": 1]),
+                .query(
+                    "scan", QuerySchemas.scanSummary,
+                    schema: .string(matching: "(true|false|[0-9a-f]{32})")),
             ] + headers,
             responses: [
                 .status(

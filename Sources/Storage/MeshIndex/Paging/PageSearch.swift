@@ -33,6 +33,9 @@ struct PageSearch {
     }
 
     init(_ sql: QuerySQL, db: Database, meter: StepMeter) throws {
+        if let cursor = sql.query.page.cursor, sql.isRanked || !cursor.fits(sql.query.orders) {
+            throw QueryRefusal("the page token belongs to a query with another sort order")
+        }
         (self.sql, self.db, self.meter) = (sql, db, meter)
         order = try SortOrder(of: sql.query, sql.own.tables)
     }

@@ -70,6 +70,17 @@ final class PostgresSnapshot: RecordSnapshot {
         return keys
     }
 
+    func keys(in scope: Scope, before end: [UInt8], limit: Int) throws -> [[UInt8]] {
+        let keys = try session.rows(
+            """
+            SELECT DISTINCT key FROM holdfast.record WHERE \(within(scope)) AND gone IS NULL
+            AND key < \(end) ORDER BY key DESC LIMIT \(limit)
+            """
+        ).map { $0.bytes(0) }
+        expect(keys, in: scope)
+        return keys
+    }
+
     func contested(
         in scope: Scope, after start: [UInt8], limit: Int
     ) throws -> (keys: [[UInt8]], next: [UInt8]?) {

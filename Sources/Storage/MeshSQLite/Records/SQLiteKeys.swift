@@ -51,6 +51,16 @@ extension SQLiteSnapshot {
         ) { $0.bytes(0) }
     }
 
+    func keys(in scope: Scope, before end: [UInt8], limit: Int) throws -> [[UInt8]] {
+        guard let id = try caches.scopeID(db, scope) else { return [] }
+        return try db.rows(
+            """
+            SELECT DISTINCT key FROM record WHERE scope = ? AND gone IS NULL AND key < ?
+            ORDER BY key DESC LIMIT ?
+            """, .int(id), .text(end), .int(Int64(limit))
+        ) { $0.bytes(0) }
+    }
+
     typealias KeyVersions = (key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])
 
     func states(

@@ -4,11 +4,24 @@ internal import MeshQuery
 
 /// The schemas of queries, SQL statements and indexes.
 enum QuerySchemas {
+    static let scanSummary: String =
+        "`true` to read the records if no index covers the query, or the `resume` of the previous response."
+
+    private static let scan: Schema = .object(
+        [
+            "read": .count("The number of records that the scan has read."),
+            "resume": .text(
+                "Present while the result is provisional. Repeat the query with this as `scan`."),
+        ], required: ["read"])
+
     static let found: Schema = {
         let record: Schema = .object(
             [
                 "key": .text("The key."), "site": .text("The site that the record belongs to."),
                 "etag": .text("The entity tag of the key, for If-Match."),
+                "written_ms": .count("The time of the write, in milliseconds since 1970."),
+                "content_type": .text("The media type that the value was written with."),
+                "expires": .text("When the key expires by its writer's clock, in RFC 3339."),
                 "numbers": RecordSchemas.numbers,
                 "siblings": .count("The number of other concurrent versions of the key."),
                 "twin": .flag("Other log entries share the key."),
@@ -40,7 +53,7 @@ enum QuerySchemas {
                     "records": .list(record, "The records, in the requested order."),
                     "page": .text(
                         "Pass this as `page` to get the next page. Absent on the last page."),
-                    "total": .count("The total number of matches."),
+                    "total": .count("The total number of matches."), "scan": scan,
                     "facets": .list(facet, "How often each value occurs."),
                     "warnings": .list(warning, "Why the result may not be what was meant."),
                     "missing": PartitionSchemas.missing, "stale": PartitionSchemas.stale,
@@ -76,6 +89,7 @@ enum QuerySchemas {
                     "page": .text("The `page` of the previous response."),
                     "total": ["type": "boolean"], "site": .text("A site, or * for all."),
                     "values": .flag("Whether to include values."),
+                    "scan": ["type": ["boolean", "string"], "description": .string(scanSummary)],
                 ], required: [], isClosed: true))
     }()
 

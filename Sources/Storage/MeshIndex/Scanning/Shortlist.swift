@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshQuery
+internal import MeshReplication
+internal import MeshRules
+internal import MeshSQL
+internal import MeshStore
+
+/// The rows that make up a query's page, among the records that a scan has read so far.
+///
+/// They are kept in the tables of an index, in memory. The same SQL therefore filters and sorts
+/// them, and a scan cannot disagree with an index about types, collation or page tokens.
+struct Shortlist: Sendable {
+    static let bytesMax: Int = 16 << 20
+    private static let pageBytes: Int = 4096
+
+    private let database: DatabasePool
+    private let tables: IndexTables
+    /// The query without its search and its count, which this type evaluates itself.
+    private let query: Query
+    private let search: SubstringSearch
+    /// The position of `_written_ms` among the fields.
+    private let writtenField: Int?
+
+    private(set) var matchCount: Int = 0
+    /// The key of the row after the page, once there is one.
+    private(set) var lastKey: [UInt8]?
+
+    /// - Parameter declared: supplies the types of fields and the locale.
+    init(for query: Query, declared: IndexDefinition?, audience: String) throws {
+        let paths: Set<FieldPath> = Set(query.uses.map(\.path).filter { !$0.isBuiltIn })
+        guard paths.count <= IndexDefinition.fieldsMax else {
+            throw QueryRefusal("a scan can use at most \(IndexDefinition.fieldsMax) fields")
+        }
+        let fields: [IndexDefinition.Field] = paths.map { path in
+            .init(path, declared?.kind(of: path) ?? (path == .written ? .number : .any))
+        }
+        tables = IndexTables(
+            number: 0, IndexDefinition(fields: fields, locale: declared?.locale), audience: audience
+        )
+        // An indexed field of that name keeps its meaning.
+        writtenField =
+            declared?.kind(of: .written) == nil
+            ? tables.extraction.fields.firstIndex { $0.path == .written } : nil
+        search = try SubstringSearch(query.text ?? "")
+        var rest: Query = query
+        (rest.text, rest.wantsTotal) = (nil, false)
+        self.query = rest
+        database = try Self.open()
+        try database.change(tables.create)
+    }
+
+    private static func open() throws -> DatabasePool {
+        let options = Database.Options { db in
+            Collation.install(in: db.handle)
+            try SQLFunctions.install(in: db)
+            try db.execute(
+                sql: """
+                    PRAGMA page_size = \(pageBytes); PRAGMA max_page_count = \(bytesMax / pageBytes);
+                    PRAGMA temp_store = MEMORY; CREATE TABLE kept(id INTEGER PRIMARY KEY)
+                    """)
+        }
+        return try DatabasePool(path: Database.inMemory, options: options)
+    }
+
+    /// Counts the matches among further records, and keeps only the rows that the page may need.
+    mutating func add(_ records: [(scope: Scope, state: KeyState)]) throws {
+        let (count, key): (Int, [UInt8]?) = try database.change { db in
+            let lastID = try db.integer("SELECT coalesce(max(id), 0) FROM \(tables.rows)")
+            try insert(records, into: db)
+            return try StepMeter.measure(db) { meter in
+                try prune(db, countingAfter: Int64(lastID), meter: meter)
+            }
+        }
+        (matchCount, lastKey) = (matchCount + count, key)
+    }
+
+    /// The page, with the records as they are now.
+    func page(from store: Store) throws -> QueryAnswer {
+        try database.look { db in
+            try StepMeter.measure(db) { meter in
+                try QueryRun(query, tables, joined: nil, db: db, store: store).answer(meter)
+            }
+        }
+    }
+
+    private func insert(_ records: [(scope: Scope, state: KeyState)], into db: Database) throws {
+        var writer = IndexWriter(tables, db)
+        for (scope, state) in records {
+            for (entry, version) in state.listed.enumerated()
+            where try search.matches(key: state.key, body: version.record.body) {
+                var extract: Extract = tables.extraction.extract(version.record.body)
+                if let writtenField {
+                    let time = Int64(clamping: version.record.stamp.milliseconds)
+                    extract.fields[writtenField] = Cell(.integer(time), .plain)
+                    extract.members.removeAll { $0.field == writtenField }
+                }
+                try writer.add(extract, of: KeyName(scope: scope, key: state.key), entry: entry)
+            }
+        }
+        try writer.finish()
+    }
+
+    /// The statistics of the deleted rows remain, so that warnings cover them.
+    private func prune(_ db: Database, countingAfter lastID: Int64, meter: StepMeter) throws
+        -> (matches: Int, lastKey: [UInt8]?)
+    {
+        var wanted: Query = query
+        (wanted.limit, wanted.page.offset) = (query.page.offset + query.limit, 0)
+        let own = ConditionSQL(
+            tables: tables, statistics: try tables.statistics(of: query.namespace, db), row: "d")
+        let sql = try QuerySQL(wanted, own: own, joined: nil)
+        var bind = Bindings()
+        let matches: String = sql.matches(bind: &bind)
+        let rows: [IndexRow] = try PageSearch(sql, db: db, meter: meter).rows(from: matches, bind)
+        let counting = "SELECT count(*) \(matches) AND d.id > \(bind.add(.integer(lastID)))"
+        let count: Int = try db.rows(counting, list: bind.values) { Int(clamping: $0.int(0)) }[0]
+
+        try db.run("DELETE FROM kept")
+        for row in rows { try db.run("INSERT INTO kept VALUES(?)", row[0]) }
+        try db.run("DELETE FROM \(tables.rows) WHERE id NOT IN kept")
+        for table in [tables.members] + tables.extraction.lists.indices.map(tables.elements) {
+            try db.run("DELETE FROM \(table) WHERE doc NOT IN kept")
+        }
+        guard rows.count > wanted.limit, case .text(let key)? = rows.last?.suffix(3).first else {
+            return (count, nil)
+        }
+        return (count, key)
+    }
+}
