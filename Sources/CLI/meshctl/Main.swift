@@ -61,7 +61,8 @@ struct Main: AsyncParsableCommand {
             CommandGroup(
                 name: "Security",
                 subcommands: [
-                    TokenCommand.self, Revoke.self, TrustCommand.self, KeysCommand.self,
+                    TokenCommand.self, SessionCommand.self, Revoke.self, TrustCommand.self,
+                    KeysCommand.self,
                     Unlock.self,
                 ]),
             CommandGroup(name: "Shell", subcommands: [ContextCommand.self, Completion.self]),

@@ -164,6 +164,20 @@ public struct NodeClient: Sendable {
         _ = try await connection.answer(Call(method: "DELETE", path: path))
     }
 
+    /// Creates a link that signs a phone in to the console.
+    package func pair(_ request: PairingRequest) async throws -> PairingView {
+        try await send("POST", "/v1/pairings", body: Array(try MeshJSON.encode(request)))
+    }
+
+    package func sessions(site: String?) async throws -> SessionsView {
+        try await get("/v1/pairings" + Self.site(site))
+    }
+
+    package func revokeSession(_ name: String, site: String?) async throws {
+        let path: String = "/v1/pairings/\(Self.escape(name))" + Self.site(site)
+        _ = try await connection.answer(Call(method: "DELETE", path: path))
+    }
+
     /// The servers of the node's site, as apps reach them.
     public func servers() async throws -> ServersView { try await get("/v1/servers") }
 

@@ -54,6 +54,7 @@ public final class MeshNode: Sendable {
         namespaces = Namespaces(store: store, partitions: partitions)
         trust = TrustService(
             tokens: TokenRegistry(store: store, clock: parts.clock),
+            pairings: PairingService(store: store, clock: parts.clock),
             enrolments: EnrolmentDesk(store: store, engine: engine, logger: parts.logger),
             revocations: RevocationRegistry(store: store),
             fleetChanges: FleetRegistry(store: store, surveyor: parts.surveyor),

@@ -193,7 +193,7 @@ final class APIHandler: RequestHandler {
         return .accept(
             Acceptance(
                 limit: limit, memory: Claim(on: allowance, for: access.owner),
-                isUrgent: match.route.permission == .anybody
+                isUrgent: match.route.isUrgent
             ) { [self] request in
                 let call = Call(request: request, names: match.names, access: access)
                 let answer =

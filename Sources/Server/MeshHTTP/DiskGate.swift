@@ -16,7 +16,7 @@ struct DiskGate: Sendable {
         case .blocking, .later: break
         }
         // The probes run outside the reader threads, and report a failed disk themselves.
-        if route.permission == .anybody { return answer }
+        if route.isUrgent { return answer }
         if route.diskUse == .writes, let refusal: MeshError = disk.refusal { throw refusal }
         let kind: DiskWaiters.Kind = route.diskUse == .diagnostics ? .diagnostics : .data
         return .callback { reply in run(answer, as: kind, reply: reply) }

@@ -43,6 +43,10 @@ struct Gatekeeper: Sendable {
         if let known = (request.peer.note as? ConnectionNote)?.access(for: secret) { return known }
         let stamp: AccessStamp? = tokens.stamp
         guard let token = try lookUp(secret) else { return nil }
+        // Published pages can read this origin's storage if `content.listen` was removed.
+        if configuration.contentListen == nil, Access.token(token).session?.isPersistent == true {
+            throw Problem(.unauthorised, "this session works only at servers with content.listen")
+        }
         request.peer.note = ConnectionNote(
             authority: request.authority,
             credential: stamp.map {

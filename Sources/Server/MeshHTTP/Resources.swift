@@ -18,6 +18,7 @@ final class Resources: Sendable {
         ChannelResource.routes, ReleaseResource.routes, CallerResource.routes,
         ActivityResource.routes, TLSResource.routes, RightsResource.routes, FileResource.routes,
         ReleaseFilesResource.routes, ContentPassResource.routes,
+        PairingResource.routes,
     ]
 
     private let node: MeshNode
@@ -102,6 +103,11 @@ final class Resources: Sendable {
     var schemas: SchemaResource { SchemaResource(schemas: node.records.schemas) }
     var indexes: IndexResource { IndexResource(indexes: node.queries.indexes) }
     var tokens: TokenResource { TokenResource(tokens: node.trust.tokens) }
+    var pairings: PairingResource {
+        PairingResource(
+            service: node.trust.pairings, activity: node.activity, configuration: configuration,
+            sharedAddress: node.configuration.siteAddress)
+    }
     var enrolments: EnrolmentResource { EnrolmentResource(enrolments: node.trust.enrolments) }
     var revocations: RevocationResource { RevocationResource(revocations: node.trust.revocations) }
     var erasures: ErasureResource { ErasureResource(service: node.erasures) }

@@ -59,10 +59,11 @@ import Testing
         #expect(list.queryNames == QueryResource.listParameters + QueryResource.parameters)
     }
 
-    @Test func `need no token only for probes, the site's servers and the browser client`() {
+    @Test func `need no token only for probes, pairing, the site's servers and the browser client`()
+    {
         let open: [String] = RouteTable.all.filter { $0.permission == .anybody }
             .map(\.path.description)
-        #expect(open.sorted() == ["/client.js", "/livez", "/readyz", "/v1/servers"])
+        #expect(open.sorted() == ["/client.js", "/livez", "/readyz", "/v1/pair", "/v1/servers"])
         #expect(RouteTable.monitoringPaths == ["/livez", "/metrics", "/readyz"])
     }
 }

@@ -14,7 +14,8 @@ struct UICommand: AsyncParsableCommand {
         discussion: """
             Through an admin socket or an SSH context, this creates an operator token, prints a \
             link that signs in with it, and revokes it when you press Ctrl-C. An SSH context also \
-            forwards a local port to the server. With a URL, sign in with your own token.
+            forwards a local port to the server. With a URL, sign in with your own token. \
+            For a phone, use meshctl session pair.
 
             Examples:
               meshctl ui

@@ -79,6 +79,17 @@ enum Console {
         put(lines.joined(separator: "\n").utf8)
     }
 
+    /// Draws two rows of pixels per line, black on white whatever the terminal's theme.
+    static func bitmap(_ rows: [[Bool]]) {
+        for top in stride(from: 0, to: rows.count, by: 2) {
+            let below: [Bool] = top + 1 < rows.count ? rows[top + 1] : rows[top].map { _ in false }
+            let cells: [Character] = zip(rows[top], below).map { upper, lower -> Character in
+                if upper { lower ? "█" : "▀" } else { lower ? "▄" : " " }
+            }
+            put("\u{1B}[38;5;16;48;5;231m\(String(cells))\u{1B}[0m\n".utf8)
+        }
+    }
+
     /// Empties the screen.
     static func clear() { put("\u{1B}[2J\u{1B}[H".utf8) }
 

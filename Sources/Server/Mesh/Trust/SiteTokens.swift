@@ -10,19 +10,32 @@ internal import Synchronization
 
 /// The API tokens of a site's apps, which its servers share as records.
 struct SiteTokens {
+    typealias Entry = (token: AppToken, author: NodeID)
+
     /// The tokens of this server's own site, cached until one of them changes.
     private final class Cached: Sendable {
-        let tokens: AppTokens
+        let tokens: [Entry]
+        /// It includes expired and revoked tokens.
+        let recordCount: Int
         /// Authors whose certificate covers this server's grants. Certificates only accumulate.
         let trustedAuthors: Mutex<Set<NodeID>> = Mutex([])
 
-        init(_ tokens: AppTokens) { self.tokens = tokens }
+        init(_ unrevoked: [Entry], recordCount: Int) {
+            // A session ends with its parent, even if the revoking server never saw the session.
+            let keys: Set<String> = Set(unrevoked.map { $0.token.key })
+            tokens = unrevoked.filter { entry in
+                SessionMark(of: entry.token)?.parentKey.map { keys.contains($0) } ?? true
+            }
+            self.recordCount = recordCount
+        }
     }
 
     /// The most tokens of a site that are valid at a time.
     private static let validMax: Int = 4096
     /// The most token records that are read, including expired and revoked ones.
     private static let recordsMax: Int = 65_536
+    /// Token records are never deleted, so sessions must leave most of them to apps.
+    private static let recordsForPairingMax: Int = recordsMax / 4
 
     private let store: Store
 
@@ -33,16 +46,16 @@ struct SiteTokens {
     }
 
     /// A site's tokens with the servers that created them, ordered by name.
-    func all(of site: String) throws -> AppTokens {
-        try site == store.appSite ? cached().tokens : readTokens(of: site)
+    func all(of site: String) throws -> [Entry] {
+        try site == store.appSite ? cached().tokens : readTokens(of: site).tokens
     }
 
     private func cached() throws -> Cached {
         let site: String = store.appSite
-        return try store.cached(from: Self.scope(of: site)) { Cached(try readTokens(of: site)) }
+        return try store.cached(from: Self.scope(of: site)) { try readTokens(of: site) }
     }
 
-    private func readTokens(of site: String) throws -> AppTokens {
+    private func readTokens(of site: String) throws -> Cached {
         let scope = Self.scope(of: site)
         return try store.read { snapshot in
             var entries: [AppTokens.Entry] = []
@@ -63,11 +76,12 @@ struct SiteTokens {
             if entries.count >= Self.recordsMax {
                 store.reportTruncation(of: "API tokens", at: Self.recordsMax)
             }
-            return try AppTokens(entries) { token in
+            let unrevoked: AppTokens = try AppTokens(entries) { token in
                 let key = KeyName(scope: scope, key: try RecordKey(token.revocationKey))
                 return try store.permanent.revokes(token, in: scope)
                     || !snapshot.versions(of: key).isEmpty
             }
+            return Cached(unrevoked.all, recordCount: entries.count)
         }
     }
 
@@ -75,9 +89,9 @@ struct SiteTokens {
     /// each in constant time.
     func token(withSecret secret: String) throws -> AppToken? {
         let hash = Blake2b.hash(Array(secret.utf8))
-        var found: (token: AppToken, author: NodeID)?
+        var found: Entry?
         let cached: Cached = try cached()
-        for one in cached.tokens.all
+        for one in cached.tokens
         where Sodium.equal(one.token.hash.array, hash.array) {
             found = one
         }
@@ -108,7 +122,14 @@ struct SiteTokens {
     /// Whether a token that was accepted earlier has neither expired nor been revoked.
     func isValid(_ token: AppToken) throws -> Bool {
         try token.stands(at: store.milliseconds)
-            && all(of: store.appSite).all.contains { $0.token == token }
+            && all(of: store.appSite).contains { $0.token == token }
+    }
+
+    func requireCapacityForSession() throws {
+        guard try cached().recordCount >= Self.recordsForPairingMax else { return }
+        throw StoreError.limit(
+            "the site has created \(Self.recordsForPairingMax) tokens and sessions, which is the limit for pairing; sign in with a token"
+        )
     }
 
     /// Creates a token for a site's apps.
@@ -118,7 +139,7 @@ struct SiteTokens {
     func create(
         _ name: String, _ grants: [AppGrant], expires: UInt64, of site: String
     ) async throws -> String {
-        let known = try all(of: site).all.filter { $0.token.stands(at: store.milliseconds) }
+        let known = try all(of: site).filter { $0.token.stands(at: store.milliseconds) }
         guard !known.contains(where: { $0.token.name == name }) else {
             throw StoreError.limit(
                 "a token named '\(name)' already exists; revoke it or choose another name")
@@ -135,13 +156,19 @@ struct SiteTokens {
         return secret
     }
 
-    /// Revokes the tokens of a name at all servers of their site.
+    /// Revokes the tokens of a name, and the sessions that they paired, at all servers of their site.
     ///
     /// - Returns: whether there was any.
     func revoke(named name: String, of site: String) async throws -> Bool {
-        let found = try all(of: site).all.filter { $0.token.name == name }
+        let tokens: [AppToken] = try all(of: site).map { $0.token }
+        let found: [AppToken] = tokens.filter { $0.name == name }
         if found.isEmpty { return false }
-        try await write(found.map { ($0.token.revocationKey, []) }, of: site)
+        // Older servers do not know that a session depends on its parent.
+        let keys: [String?] = found.map { $0.key }
+        let sessions: [AppToken] = tokens.filter {
+            $0.stands(at: store.milliseconds) && keys.contains(SessionMark(of: $0)?.parentKey)
+        }
+        try await write((found + sessions).map { ($0.revocationKey, []) }, of: site)
         return true
     }
 

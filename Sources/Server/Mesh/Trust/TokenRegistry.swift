@@ -41,7 +41,9 @@ package struct TokenRegistry: Sendable {
                 ($0.node, "\($0.ticket.site)/\($0.ticket.node)")
             },
             uniquingKeysWith: { first, _ in first })
-        return try SiteTokens(store: store).all(of: try resolve(site)).all.map { token, author in
+        let listed: [SiteTokens.Entry] = try SiteTokens(store: store).all(of: try resolve(site))
+            .filter { SessionMark(of: $0.token) == nil || $0.token.stands(at: store.milliseconds) }
+        return listed.map { token, author in
             TokenView(
                 name: token.name, allow: token.grants.map(\.text),
                 expiresMs: token.expires == 0 ? nil : token.expires,
@@ -76,7 +78,7 @@ package struct TokenRegistry: Sendable {
         }
     }
 
-    private func resolve(_ site: String?) throws -> String {
+    func resolve(_ site: String?) throws -> String {
         if let site { try ScopeResolver(store: store).requireHeld(site: site) }
         return site ?? store.appSite
     }

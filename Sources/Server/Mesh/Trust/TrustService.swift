@@ -6,6 +6,7 @@
 /// signature, so anyone with write access to the mesh's policies may deliver it.
 package struct TrustService: Sendable {
     package let tokens: TokenRegistry
+    package let pairings: PairingService
     package let enrolments: EnrolmentDesk
     package let revocations: RevocationRegistry
     package let fleetChanges: FleetRegistry

@@ -28,7 +28,10 @@ struct TokenResource: Sendable {
     }
 
     /// A page cannot add a header when it displays content or follows events, so it needs a cookie.
-    func beginSession(_ call: Call) -> Response {
+    func beginSession(_ call: Call) throws -> Response {
+        guard call.access.session == nil else {
+            throw Problem.forbidden("a cookie would let published pages use this paired session")
+        }
         // Programs on the server's own host need no token.
         guard case .token(let token) = call.access, let secret = Gatekeeper.secret(of: call.request)
         else { return Response(status: .noContent) }
@@ -52,7 +55,7 @@ extension TokenResource {
             summary: "Store the token in a session cookie.",
             permission: .authenticated, placement: .local, traits: [.unaudited],
             responses: [.done],
-            handler: .inline { .now($0.tokens.beginSession($1)) }),
+            handler: .inline { .now(try $0.tokens.beginSession($1)) }),
         Route(
             .DELETE, "/v1/session",
             summary: "Clear the session cookie.",

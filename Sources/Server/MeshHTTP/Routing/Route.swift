@@ -110,6 +110,9 @@ final class Route: Sendable {
     /// The method and the path, for messages.
     var title: String { "\(method.rawValue) \(path)" }
 
+    /// Whether it runs outside the reader threads, so that it responds while they are stuck.
+    var isUrgent: Bool { permission == .anybody && method == .GET }
+
     var makesChanges: Bool { method != .GET && !(diskUse == .reads && traits.contains(.unaudited)) }
 
     /// Refuses query parameters that this route does not take.

@@ -46,16 +46,15 @@ enum RouteTable {
             "there is nothing at \(request.path); /v1/openapi.json lists the routes")
     }
 
-    private static let publicPaths: Set<String> = paths { $0.permission == .anybody }
-    static let monitoringPaths: Set<String> = paths { $0.traits.contains(.monitoring) }
-
-    private static func paths(where isIncluded: (Route) -> Bool) -> Set<String> {
-        Set(all.filter(isIncluded).map(\.path.description))
-    }
+    private static let publicRoutes: [String: [Route]] = Dictionary(
+        grouping: all.filter { $0.permission == .anybody }, by: \.path.description)
+    static let monitoringPaths: Set<String> = Set(
+        all.filter { $0.traits.contains(.monitoring) }.map(\.path.description))
 
     /// Whether a request needs no token, wherever it comes from.
     static func isForAnybody(_ request: Request) -> Bool {
-        (request.method == .GET || request.method == .HEAD) && publicPaths.contains(request.path)
+        let method: HTTPMethod = request.method == .HEAD ? .GET : request.method
+        return publicRoutes[request.path]?.contains { $0.method == method } ?? false
     }
 }
 

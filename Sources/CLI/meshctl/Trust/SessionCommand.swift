@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import MeshAPI
+import MeshClient
+
+/// `meshctl session`.
+struct SessionCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "session", abstract: "Pair phones with the console, and list and revoke them.",
+        subcommands: [Pair.self, ListAll.self, Revoke.self])
+
+    struct Pair: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show a QR code that signs a phone in to the console, read-only.",
+            discussion: """
+                The code works once, for five minutes, at the server that made it. If standard \
+                output is not a terminal, only the link is printed.
+
+                Example:
+                  meshctl session pair --name manager --days 90
+                """)
+
+        @OptionGroup var connection: Connection
+        @Option(help: "The start of the session's name. Default: phone.") var name: String?
+        @Option(help: "A read grant, such as orders:r. Repeatable. Default: all that you may read.")
+        var allow: [String] = []
+        @Option(help: "End the session after this many days. Default: 30.") var days: Int?
+        @Option(help: "Where the phone reaches the server, as https://HOST:PORT.")
+        var address: String?
+
+        func run() async throws {
+            var request = PairingRequest()
+            (request.name, request.days, request.url) = (name, days, address)
+            request.allow = allow.isEmpty ? nil : allow
+            let pairing: PairingView
+            do { pairing = try await connection.client().pair(request) } catch let problem
+                as Problem where problem.status == 404
+            {
+                throw Failure("this server's release cannot pair phones; upgrade it")
+            }
+            guard let link = pairing.links.first else {
+                throw Failure("the server's response contains no link")
+            }
+            if Console.isTerminal { Console.bitmap(link.qr.map { row in row.map { $0 == "1" } }) }
+            Console.line(link.url)
+            let session: SessionView = pairing.session
+            Console.complain(
+                """
+                the link works once, within \(Console.age(Double(pairing.linkSeconds)))
+                session \(session.name) allows \(session.allow.joined(separator: " ")) \
+                until \(Console.date(session.expiresMs))
+                """)
+            for other in pairing.links.dropFirst() {
+                let origin: Substring = other.url.prefix { $0 != "#" }.dropLast("/ui/".count)
+                Console.complain("if the phone cannot open it, try --address \(origin)")
+            }
+            if !session.persistent {
+                Console.complain(
+                    "! a reload will sign the phone out, because published pages share the console's address; set content.listen to keep it signed in"
+                )
+            }
+        }
+    }
+
+    struct ListAll: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "list", abstract: "List the sessions of paired phones.")
+
+        @OptionGroup var connection: Connection
+        @OptionGroup var site: TokenCommand.Site
+        @OptionGroup var output: Output
+
+        func run() async throws {
+            let client: NodeClient = try connection.client()
+            try await output.show {
+                try show(try await client.sessions(site: site.site))
+                return .success
+            }
+        }
+
+        private func show(_ view: SessionsView) throws {
+            switch output.output {
+            case .json: try Console.json(view)
+            case .ndjson: for session in view.sessions { try Console.json(session) }
+            case .name: for session in view.sessions { Console.line(session.name) }
+            case .table, .wide:
+                let rows: [[String]] = view.sessions.map { session in
+                    [
+                        session.name, Console.date(session.expiresMs), session.pairedBy ?? "-",
+                        session.allow.joined(separator: " "),
+                    ]
+                }
+                Console.table(
+                    ["SESSION", "EXPIRES", "PAIRED-BY", "ALLOWS"], rows, noHeaders: output.noHeaders
+                )
+            }
+        }
+    }
+
+    struct Revoke: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Sign a phone out on all servers of its site, or cancel its unused link.",
+            discussion: """
+                Example:
+                  meshctl session revoke manager-3fa2c1
+                """)
+
+        @OptionGroup var connection: Connection
+        @OptionGroup var site: TokenCommand.Site
+        @Argument(help: "The name of the session.") var name: String
+
+        func run() async throws {
+            try await connection.client().revokeSession(name, site: site.site)
+        }
+    }
+}

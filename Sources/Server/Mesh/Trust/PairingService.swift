@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshStore
+internal import Synchronization
+
+/// Exchanges single-use codes for read-only sessions. Every method may read the database.
+///
+/// A code exists only in this server's memory, because replicas could each accept it once.
+package final class PairingService: Sendable {
+    private static let defaultLinkSeconds: Int = 300
+    private static let linkSecondsMax: Int = 900
+
+    private let store: Store
+    private let registry: TokenRegistry
+    private let clock: NodeClock
+    private let pending: Mutex<PendingLinks> = Mutex(PendingLinks())
+
+    init(store: Store, clock: NodeClock) {
+        (self.store, self.clock) = (store, clock)
+        registry = TokenRegistry(store: store, clock: clock)
+    }
+
+    private var tokens: SiteTokens { SiteTokens(store: store) }
+
+    /// - Parameter links: makes the links that carry a code.
+    package func offer(
+        _ request: PairingRequest, by access: Access, isPersistent: Bool,
+        links: (String) throws -> [PairingView.Link]
+    ) throws -> PairingView {
+        let terms = try SessionTerms(
+            request, by: access, isPersistent: isPersistent, suffix: Hex.encode(Sodium.random(3)),
+            now: store.milliseconds)
+        let seconds: Int = request.linkSeconds ?? Self.defaultLinkSeconds
+        guard (1...Self.linkSecondsMax).contains(seconds) else {
+            throw MeshError(.badTTL, "link_seconds must be 1 to \(Self.linkSecondsMax)")
+        }
+        try tokens.requireCapacityForSession()
+        let code: String = Base32.encode(Sodium.random(20))
+        let session = SessionView(
+            name: terms.name, allow: terms.grants.dropLast().map(\.text), expiresMs: terms.expires,
+            pairedBy: terms.parent?.name, persistent: isPersistent)
+        let view = PairingView(session: session, links: try links(code), linkSeconds: seconds)
+        let marks: [SessionMark] = try current(of: nil).compactMap { SessionMark(of: $0) }
+        try pending.withLock {
+            try $0.add(
+                terms, as: Blake2b.hash(Array(code.utf8)), lasting: .seconds(seconds),
+                beside: marks, now: clock.uptime)
+        }
+        return view
+    }
+
+    /// Starts the session of a code. The code stays valid if the session cannot be stored.
+    package func redeem(_ code: String) async throws -> (token: TokenView, access: Access) {
+        let hash: Digest = Blake2b.hash(Array(code.utf8))
+        let invalid = MeshError(
+            .unauthorised, "the pairing link has expired, or was used or cancelled; get a new one")
+        guard let terms = pending.withLock({ $0.claim(hash, now: clock.uptime) }) else {
+            throw invalid
+        }
+        defer { pending.withLock { $0.release(hash) } }
+        if let parent = terms.parent, try !tokens.isValid(parent) { throw invalid }
+        let secret: String = try await tokens.create(
+            terms.name, terms.grants, expires: terms.expires, of: store.appSite)
+        pending.withLock { $0.remove(hash) }
+        guard let token = try tokens.token(withSecret: secret) else { throw invalid }
+        let view = TokenView(
+            name: token.name, allow: token.grants.map(\.text), expiresMs: token.expires,
+            secret: secret)
+        return (view, .token(token))
+    }
+
+    /// The sessions that the client may revoke.
+    package func sessions(of site: String?, as access: Access) throws -> [SessionView] {
+        guard access.isAdmin || site == nil || site == store.appSite else {
+            throw MeshError(.forbidden, "only the admin socket manages another site's sessions")
+        }
+        let all: [AppToken] = try current(of: site)
+        let names: [String: String] = Dictionary(all.map { ($0.key, $0.name) }) { name, _ in name }
+        return all.compactMap { token -> SessionView? in
+            guard let mark = SessionMark(of: token),
+                access == .token(token) || Self.manages(access, pairedBy: mark.parentKey)
+            else { return nil }
+            return SessionView(
+                name: token.name, allow: token.grants.dropLast().map(\.text),
+                expiresMs: token.expires, pairedBy: mark.parentKey.flatMap { names[$0] },
+                persistent: mark.isPersistent)
+        }
+    }
+
+    /// Revokes a session, or cancels the link that would start it.
+    package func revoke(named name: String, of site: String?, as access: Access) async throws {
+        let wasPending: Bool = try pending.withLock { links in
+            try links.cancel { $0.name == name && Self.manages(access, pairedBy: $0.parent?.key) }
+        }
+        if try sessions(of: site, as: access).contains(where: { $0.name == name }) {
+            try await registry.revoke(named: name, of: site)
+        } else if !wasPending {
+            throw MeshError(.notFound, "no session that you may revoke is named '\(name)'")
+        }
+    }
+
+    private static func manages(_ access: Access, pairedBy parentKey: String?) -> Bool {
+        access.operatorRight == .write || (parentKey != nil && parentKey == access.appToken?.key)
+    }
+
+    private func current(of site: String?) throws -> [AppToken] {
+        try tokens.all(of: try registry.resolve(site)).map(\.token)
+            .filter { $0.stands(at: store.milliseconds) }
+    }
+}

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshReplication
+
+/// The name, grants and expiry of a session, which never exceed those of whoever pairs it.
+struct SessionTerms: Sendable {
+    private static let defaultDays: Int = 30
+    private static let daysMax: Int = 365
+    /// A session that cannot be stored is soon lost, and must not keep its slot for weeks.
+    private static let transientMilliseconds: UInt64 = 12 * 3_600_000
+    private static let labelBytesMax: Int = 48
+    private static let adminGrants: [String] = ["_operator:r", "*:r", "_sql:r"]
+
+    let name: String
+    /// The last one is the `SessionMark`.
+    let grants: [AppGrant]
+    let expires: UInt64
+    /// Nil for the admin socket.
+    let parent: AppToken?
+
+    /// - Parameters:
+    ///   - suffix: makes the name unique.
+    ///   - now: milliseconds since 1970.
+    init(
+        _ request: PairingRequest, by access: Access, isPersistent: Bool, suffix: String,
+        now: UInt64
+    ) throws {
+        guard access.operatorRight != nil, access.session == nil else {
+            throw MeshError(.forbidden, "only an operator can pair a device; a session cannot")
+        }
+        let label: String = request.name ?? "phone"
+        guard Name.isValid(label), label.utf8.count <= Self.labelBytesMax else {
+            throw MeshError(
+                .badToken,
+                "a name has up to \(Self.labelBytesMax) ASCII letters, digits, '.', '_' or '-', and starts with a letter or digit"
+            )
+        }
+        let days: Int = request.days ?? Self.defaultDays
+        guard (1...Self.daysMax).contains(days) else {
+            throw MeshError(.badToken, "days must be 1 to \(Self.daysMax), not \(days)")
+        }
+        let parent: AppToken? = access.appToken
+        let end: UInt64 =
+            now + (isPersistent ? UInt64(days) * 86_400_000 : Self.transientMilliseconds)
+        let mark = SessionMark(isPersistent: isPersistent, parentKey: parent?.key)
+        let allow: [String] = request.allow ?? parent?.grants.map(Self.readOnly) ?? Self.adminGrants
+        guard (1..<AppToken.grantsMax).contains(allow.count) else {
+            throw MeshError(.badToken, "a session needs 1 to \(AppToken.grantsMax - 1) grants")
+        }
+        name = "\(label)-\(suffix)"
+        grants =
+            try allow.map { try Self.grant($0, within: parent) }
+            + [Self.grant(mark.grantText, within: nil)]
+        expires = parent.map { $0.expires == 0 ? end : min(end, $0.expires) } ?? end
+        self.parent = parent
+    }
+
+    private static func readOnly(_ grant: AppGrant) -> String {
+        "\(grant.namespace):r:\(String(decoding: grant.prefix, as: UTF8.self))"
+    }
+
+    private static func grant(_ text: String, within parent: AppToken?) throws -> AppGrant {
+        guard let grant = AppGrant(text), grant.right == .read else {
+            throw MeshError(.badToken, "'\(text)' is not a read grant, such as orders:r")
+        }
+        let isCovered: Bool =
+            parent?.effectiveGrants.contains { $0.covers(grant.namespace, grant.prefix) } ?? true
+        guard isCovered else { throw MeshError.denied("passing on \(text)", needs: grant.text) }
+        return grant
+    }
+}

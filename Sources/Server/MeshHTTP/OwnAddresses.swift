@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshHTTPServer
+internal import NIOCore
+
+/// The addresses at which other hosts reach this server and no other.
+struct OwnAddresses: Sendable {
+    let configuration: APIConfiguration
+    /// The site's shared address, which moves between servers.
+    let shared: String?
+
+    var listen: Address? { configuration.listen.flatMap { Address($0) } }
+
+    /// `http.urls` if it is set, or else a URL for each of `hosts`.
+    var urls: [String] { configuration.urls.isEmpty ? hosts.map(url(of:)) : configuration.urls }
+
+    var hosts: [String] {
+        guard let host = listen?.bareHost else { return [] }
+        guard ["0.0.0.0", "::"].contains(host) else {
+            return Self.isReachable(host) ? [host] : []
+        }
+        let devices = ((try? System.enumerateDevices()) ?? []).compactMap(\.address)
+        return devices.filter { host == "::" || $0.protocol == .inet }.compactMap(\.ipAddress)
+            .filter { Self.isReachable($0) && $0 != shared }
+    }
+
+    /// Whether other hosts can use an address as it stands.
+    private static func isReachable(_ address: String) -> Bool {
+        !Connections.isLoopback(address) && address != "localhost"
+            && !address.lowercased().hasPrefix("fe80:")
+    }
+
+    func url(of host: String) -> String {
+        (configuration.tls == nil ? "http://" : "https://")
+            + (host.contains(":") ? "[\(host)]" : host) + ":\(listen?.port ?? 0)"
+    }
+}
