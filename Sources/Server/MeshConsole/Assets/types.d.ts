@@ -194,6 +194,7 @@ interface Version {
   author?: string;
   written_ms?: number;
   siblings?: number;
+  removal?: string;
   field?: string;
   twin?: boolean;
   numbers?: { number: number; series: string }[];

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stored values, handled without rounding a number or changing a byte.
 /* global atob, btoa, crypto, TextEncoder */
-import { bytes } from "./format.js";
 
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{[]\s*[}\]]|[{}[\],:]|[^\s{}[\],:"]+/g;
 const INDENT_MAX = 20;
@@ -30,6 +29,16 @@ export const stringifyExact = (value) => JSON.stringify(value).replace(new RegEx
  * @param {unknown} value
  */
 export const cellText = (value) => (typeof value === "string" ? value.replace(MARK, "") : stringifyExact(value));
+
+/**
+ * The digits of a number that `parseExact` read; undefined for any other value.
+ * @param {unknown} value
+ */
+export const numberText = (value) =>
+  typeof value === "number" || (typeof value === "string" && value.startsWith(MARK)) ? cellText(value) : undefined;
+
+/** @param {unknown} value @returns {value is {[field: string]: unknown}} */
+export const isObject = (value) => typeof value === "object" && value !== null && !Array.isArray(value);
 
 /**
  * Indents JSON without interpreting it.
@@ -61,32 +70,12 @@ export const fromBase64 = (base64) => Uint8Array.from(atob(base64), (character) 
 /** @param {Uint8Array} data */
 export const toBase64 = (data) => btoa(Array.from(data, (byte) => String.fromCharCode(byte)).join(""));
 
-/** @param {Version} version */
+/** @param {Pick<Version, "text" | "base64">} version */
 export const bodyOf = ({ text, base64 }) =>
   text === undefined ? fromBase64(base64 ?? "") : new TextEncoder().encode(text);
 
 /**
  * Whether a text area would return the value unchanged. It rewrites carriage returns and hides control characters.
- * @param {Version} version
+ * @param {Pick<Version, "text" | "base64">} version
  */
 export const isPlainText = ({ text }) => text !== undefined && !/[\x00-\x08\x0b-\x1f]/.test(text);
-
-/**
- * One line for a table.
- * @param {Version} version
- */
-export function preview(version) {
-  if (version.deleted) return "(deleted)";
-  const text = version.text ?? ("value" in version ? stringifyExact(version.value) : undefined);
-  if (text === undefined) return `(binary, ${bytes(bodyOf(version).length)})`;
-  return text.length > 160 ? `${text.slice(0, 160)}…` : text;
-}
-
-/**
- * The whole value, for reading.
- * @param {Version} version
- */
-export function display(version) {
-  if (version.deleted || version.text === undefined) return `${preview(version)}\n${version.base64 ?? ""}`.trim();
-  return isJson(version.content_type) ? indent(version.text) : version.text;
-}
