@@ -4,18 +4,22 @@
 package struct TableError: Error, Equatable {
     package var message: String
     package var line: Int?
+    /// Whether a limit is exceeded. An import then writes none of the earlier rows either.
+    package var isLimit: Bool
 
-    package init(_ message: String, line: Int? = nil) {
+    package init(_ message: String, line: Int? = nil, isLimit: Bool = false) {
         self.message = message
         self.line = line
+        self.isLimit = isLimit
     }
 
     package static func rowTooLong(line: Int) -> TableError {
-        TableError("the row is longer than 1 MiB; check for an unclosed quote", line: line)
+        TableError(
+            "the row is longer than 1 MiB; check for an unclosed quote", line: line, isLimit: true)
     }
 
     static func rowTooWide(line: Int) -> TableError {
-        TableError("the row has more than \(Row.cellCountMax) fields", line: line)
+        TableError("the row has more than \(Row.cellCountMax) fields", line: line, isLimit: true)
     }
 
     var isRowLimit: Bool {
@@ -24,7 +28,9 @@ package struct TableError: Error, Equatable {
     }
 
     /// Attributes an error of the layers below to the line that was being read.
-    func located(at line: Int) -> TableError { TableError(message, line: self.line ?? line) }
+    func located(at line: Int) -> TableError {
+        TableError(message, line: self.line ?? line, isLimit: isLimit)
+    }
 }
 
 /// What a reader assumed, skipped or changed. Each message is kept once, with its first line.
