@@ -157,6 +157,8 @@ package struct WriteRequest: Sendable {
     package var isRetry: Bool = false
     /// The generation that must write the records, so that they follow earlier ones in its log.
     package var author: Author?
+    /// Whether the request is only checked. It gets receipts only for what was applied before.
+    package var isDryRun: Bool = false
 
     /// Names a request.
     package init(

@@ -17,6 +17,7 @@ final class RequestPart: Sendable {
     let naming: RequestNaming?
     /// See `WriteRequest.author`.
     let author: Author?
+    let isDryRun: Bool
     /// The entries of this server and of its neighbours. They are empty if `naming` is nil.
     let entries: (own: String, neighbours: String)
     let origin: WriteOrigin?
@@ -25,7 +26,7 @@ final class RequestPart: Sendable {
     init(_ part: WriteRequest.Part, of request: WriteRequest, start: Int) {
         (scope, writes, positions) = (part.scope, part.writes, part.positions)
         (objection, validator) = (part.objection, part.validator)
-        (self.start, count) = (start, request.count)
+        (self.start, count, isDryRun) = (start, request.count, request.isDryRun)
         (naming, author, origin) = (request.naming, request.author, request.origin)
         guard let name = request.naming?.name else {
             entries = ("", "")

@@ -83,12 +83,14 @@ struct RequestWriter {
             for case .write in plans { throw .generationEnded }
         }
         if parts.contains(where: { $0.writes.contains { $0.series != nil } }) {
-            try assignNumbers(to: &plans, of: parts, in: &work)
+            let advanced: SeriesAllocator = try assignNumbers(to: &plans, of: parts, in: work)
+            if !first.isDryRun { advanced.save(in: &work) }
         }
         var receipts: [Receipt] = []
         for (part, plan) in zip(parts, plans) {
             switch plan {
             case .replay(let known): receipts += known
+            case .write where part.isDryRun: break
             case .write(let policy, let plan):
                 let new: [Receipt] = apply(
                     plan, of: part, under: policy, with: &writer, in: &work, followUps: &followUps)
@@ -128,10 +130,10 @@ struct RequestWriter {
         return plans
     }
 
-    /// Numbers the new entries that ask for it. Nothing may refuse the request after this.
+    /// Numbers the new entries that ask for it. Saving the result uses up the numbers.
     private func assignNumbers(
-        to plans: inout [PartPlan], of parts: [RequestPart], in work: inout Workspace
-    ) throws(WriteRefusal) {
+        to plans: inout [PartPlan], of parts: [RequestPart], in work: Workspace
+    ) throws(WriteRefusal) -> SeriesAllocator {
         var allocator: SeriesAllocator = allocator
         for (position, part) in parts.enumerated() {
             guard case .write(let policy, var plan) = plans[position] else { continue }
@@ -141,7 +143,7 @@ struct RequestWriter {
             }
             plans[position] = .write(policy, plan)
         }
-        allocator.save(in: &work)
+        return allocator
     }
 
     private func apply(

@@ -152,18 +152,43 @@ package struct RecordWriter: Sendable {
     ///
     /// - Returns: False for a retry of a write that has been applied.
     func wouldApply(_ write: PreparedWrite) async throws(MeshError) -> Bool {
-        let passed: String = "the trial write has passed all checks"
         var trial: WriteRequest = write.request
-        // The rules consult the validator last, and never for a retry.
-        trial.first.validator = { write.request.first.validator?($0) ?? .objection(passed) }
-        let result: Result<Bool, MeshError> = await withCheckedContinuation { done in
-            // The coordinator makes a refusal final for the request's other attempts.
-            writes.write(trial, within: write.requirement.wait) { [store] outcome in
-                guard case .failure(let error) = outcome else {
-                    return done.resume(returning: .success(false))
+        trial.isDryRun = true
+        // The coordinator makes a refusal final for the request's other attempts.
+        return try await receipts(of: trial) {
+            writes.write(trial, within: write.requirement.wait, reply: $0)
+        }.isEmpty
+    }
+
+    /// Throws what `submit` would throw now, and leaves no trace.
+    ///
+    /// It bypasses the coordinator, which would move counter rights and store fences.
+    package func dryRun(_ write: PreparedWrite) async throws(MeshError) {
+        var trial: WriteRequest = write.request
+        trial.isDryRun = true
+        _ = try await receipts(of: trial) { reply in
+            store.write(trial) { result in
+                guard case .failure(.floor(let shortage)) = result, !shortage.isSoldOut else {
+                    return reply(result)
                 }
-                if error == .objection(passed) { return done.resume(returning: .success(true)) }
-                Self.explain(error, in: store) { done.resume(returning: .failure($0)) }
+                reply(.failure(.outcomeUnknown(.rightsElsewhere(shortage))))
+            }
+        }
+    }
+
+    private func receipts(
+        of request: WriteRequest, from start: (@escaping WriteCoordinator.Reply) -> Void
+    ) async throws(MeshError) -> [Receipt] {
+        let result: Result<[Receipt], MeshError> = await withCheckedContinuation { done in
+            start { [store] outcome in
+                switch outcome {
+                case .success(let receipts): done.resume(returning: .success(receipts))
+                case .failure(let error):
+                    Self.explain(error, in: store) {
+                        done.resume(
+                            returning: .failure($0.namingWrite(of: request, refusedWith: error)))
+                    }
+                }
             }
         }
         return try result.get()

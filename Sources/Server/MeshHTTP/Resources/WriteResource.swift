@@ -70,18 +70,9 @@ final class WriteResource: Sendable {
     }
 
     func batch(_ call: Call) throws -> Answer {
-        let batch = try BatchReader.read(call.request.body, isLegacy: isLegacy)
-        var options = try MeshWriteOptions(call)
-        options.site = batch.site ?? options.site
-        let prepared = try writer.prepare(
-            batch: batch.writes, content: call.request.body, options, as: call.access)
+        let (prepared, isNumbered, warning) = try prepareBatch(call)
         // A bulk loader does not want a result for each write.
-        let isMinimal = call.prefersMinimal && batch.writes.allSatisfy { $0.series == nil }
-        let isOverridden: Bool = call.site != nil && call.site != options.site
-        let warning: String? =
-            try sites.warning(about: options.site)
-            ?? (isOverridden
-                ? "the parameter 'site' was ignored, because the batch names another" : nil)
+        let isMinimal = call.prefersMinimal && !isNumbered
         return submit(prepared) { [self] result in
             var headers: Fields = [:]
             headers[.warning] = warning
@@ -93,6 +84,32 @@ final class WriteResource: Sendable {
                 ? Response(status: .noContent, headers: headers)
                 : response(result, tags: [], headers: headers)
         }
+    }
+
+    func dryRun(_ call: Call) throws -> Answer {
+        let (prepared, _, warning) = try prepareBatch(call)
+        return .later { [writer] in
+            try await writer.dryRun(prepared)
+            var headers: Fields = [:]
+            headers[.warning] = warning
+            return Response(status: .noContent, headers: headers)
+        }
+    }
+
+    private func prepareBatch(_ call: Call) throws -> (
+        write: PreparedWrite, isNumbered: Bool, warning: String?
+    ) {
+        let batch = try BatchReader.read(call.request.body, isLegacy: isLegacy)
+        var options = try MeshWriteOptions(call)
+        options.site = batch.site ?? options.site
+        let prepared = try writer.prepare(
+            batch: batch.writes, content: call.request.body, options, as: call.access)
+        let isOverridden: Bool = call.site != nil && call.site != options.site
+        let warning: String? =
+            try sites.warning(about: options.site)
+            ?? (isOverridden
+                ? "the parameter 'site' was ignored, because the batch names another" : nil)
+        return (prepared, batch.writes.contains { $0.series != nil }, warning)
     }
 
     private func write(_ operation: MeshWrite.Operation, _ call: Call) throws -> Answer {
@@ -241,6 +258,16 @@ extension WriteResource {
                 .status(204, "The same, for `Prefer: return=minimal`."), pending,
             ],
             handler: .inline { try $0.writes.batch($1) }),
+        // This is not a parameter of the batch, because the oldest servers would ignore it and write.
+        Route(
+            .POST, "/v1/batch/dry-run",
+            summary: "Check a batch without writing it. It fails as the batch would now.",
+            permission: .authenticated, placement: .site,
+            traits: [.siteInBody, .conditionsInBody, .unaudited],
+            parameters: [.site, .ack, .wait, idempotencyKey, origin],
+            body: .json(RecordSchemas.batch, limit: .batch),
+            responses: [.status(204, "The batch would be accepted.")],
+            handler: .inline { try $0.writes.dryRun($1) }),
     ]
 
     private static let keyParameters: [Parameter] = [
