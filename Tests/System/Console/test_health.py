@@ -81,17 +81,17 @@ class Health(ConsoleTest):
         self.see("Connected to counter")
 
     def test_fleet_search_connectors_and_diagnosis(self):
-        def report(name, age, **fields):
+        def report(name, **fields):
             status = {"bridge": "main", "connector": name, "direction": "sink", "type": "kafka", "state": "running"}
             status |= {"lag_events": 12, "lag_seconds": 42, "dead_letters": 0, "error": None}
-            status |= {"updated_ms": int((time.time() - age) * 1000), **fields}
+            status |= {"updated_ms": int(time.time() * 1000), **fields}
             path = f"/v1/records/meshbridge/status/main/{name}"
             eventually(lambda: self.shop[0].http("PUT", path, status).status < 300, "the namespace")
             eventually(lambda: self.centre.http("GET", f"{path}?site=soho").status == 200, "the report")
 
         # A report is stale after a minute, so the recovery from an earlier test must come first.
         self.wait_for_healthy_fleet()
-        report("sales", 0)
+        report("sales")
         self.open(self.centre, self.operator)
         self.see("is working.", "2 sites")
         self.look("site-centre")
@@ -101,24 +101,22 @@ class Health(ConsoleTest):
         self.see("1 of 3")
         self.assertNotIn("pilot", self.text("table"))
         self.assertTrue(self.browser.current_url.endswith("#/fleet?q=SOH"))
-        report("stock", 0, state="retrying", error="broker refused the connection")
-        report("loyalty", 120)
+        report("stock", state="retrying", error="broker refused the connection")
         self.find("//table//a[.='soho']").send_keys(Keys.ENTER)
-        self.see("Retrying", "Broker refused the connection", "No report", "Check that meshbridge is running")
+        self.see("Retrying", "Broker refused the connection")
         self.look("fleet-site")
         self.click("kitchen")
         self.see("Reachable", "office", within="[aria-label='Its own report']")
         self.click("Fetch the log")
         self.see("link_up", "meshctl revoke soho/kitchen --keys")
         self.look("diagnosis")
-        for name in ("sales", "stock", "loyalty"):
+        for name in ("sales", "stock"):
             self.shop[0].http("DELETE", f"/v1/records/meshbridge/status/main/{name}")
 
     def test_connector_problems_agree_with_meshctl(self):
         gap = {"id": "1", "messages": ["7 entries expired"], "count": 1, "since_ms": 0}
         cases = {
             "stopped": ("Stopped", {"state": "stopped"}),
-            "stale": ("No report", {"updated_ms": 1}),
             "paused": ("Paused", {"state": "retrying", "paused_by": "operator"}),
             "retrying": ("Retrying", {"state": "retrying"}),
             "no_active": ("No active bridge", {"state": "standby"}),
@@ -129,7 +127,8 @@ class Health(ConsoleTest):
             "dead_letters": ("Dead letters", {"dead_letters": 2}),
         }
         records = {kind: fields for kind, (_, fields) in cases.items()}
-        records |= {"well": {}, "well/secondary": {"state": "standby", "secondary": True}}
+        # A report is dated by the server that stored it, whatever the clock of the bridge says.
+        records |= {"well": {"updated_ms": 1}, "well/secondary": {"state": "standby", "secondary": True}}
         for key, fields in records.items():
             status = {"bridge": "all", "connector": key.split("/")[0], "direction": "sink", "type": "postgres"}
             status |= {"state": "running", "lag_events": 0, "lag_seconds": 0, "dead_letters": 0}
@@ -138,17 +137,25 @@ class Health(ConsoleTest):
             self.addCleanup(self.centre.http, "DELETE", path)
         rows = json.loads(self.centre.ctl("bridge", "status", "-o", "json", check=False).stdout)["connectors"]
         found = [(row["connector"], problem["kind"]) for row in rows for problem in row["problems"]]
-        # meshctl uses the time at which the server stored a report, which the console's query lacks.
-        self.assertCountEqual(found, [(kind, kind) for kind in cases if kind != "stale"])
+        self.assertCountEqual(found, [(kind, kind) for kind in cases])
         self.open(self.centre, self.operator)
         self.see("Standby", "7 entries expired", "The connector gap has missed some data")
         for name in [*cases, "well"]:
             shown = self.find(f"//tr[.//span[.='all/{name}']]").text
             self.assertEqual({kind for kind, (label, _) in cases.items() if label in shown}, {name} - {"well"})
+        self.assertNotIn("No report", self.text())
         self.look("connectors")
         # The first connector has only dead letters, which must not hide a worse problem.
         self.click("Fleet")
         self.see("Running twice", within="table")
+        # The console takes the time from the Date header, so this makes every report two minutes old.
+        self.browser.execute_script("""
+            const get = Headers.prototype.get;
+            Headers.prototype.get = function (name) {
+                return name === "Date" ? new Date(Date.now() + 120000).toUTCString() : get.call(this, name);
+            };""")
+        self.visit("/site")
+        self.see("No report", "Check that meshbridge is running")
 
     def test_halted_rollout_and_rollback(self):
         self.open(self.centre, self.operator)

@@ -32,7 +32,9 @@ async function load(site, partition) {
       const status = /** @type {Connector} */ (Object.fromEntries(fields));
       const { gap, warnings } = /** @type {{gap?: {messages?: unknown}, warnings?: unknown}} */ (record.value ?? {});
       const lists = { gaps: texts(gap?.messages), warnings: texts(warnings) };
-      if (status.connector) all.push({ ...status, ...lists, site: record.site ?? site });
+      // The bridge's clock may be wrong. Its time serves only for a partition that runs an older release.
+      const updated_ms = record.written_ms ?? status.updated_ms;
+      if (status.connector) all.push({ ...status, ...lists, updated_ms, site: record.site ?? site });
     }
     page = result.page ?? result.next;
   } while (page);
