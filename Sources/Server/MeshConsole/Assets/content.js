@@ -93,11 +93,8 @@ function channelState(channel, now) {
 }
 
 /** @param {string} channel @param {Release} release */
-const releaseLink = (channel, release) => [
-  h("a.name", { href: link(["content", channel, release.release]) }, release.release),
-  " ",
-  muted(releaseNote(release)),
-];
+const releaseLink = (channel, release) =>
+  h("a.name", { href: link(["content", channel, release.release]) }, release.release, " ", muted(releaseNote(release)));
 
 /** @param {number} value @param {number} max @param {string} label */
 const meter = (value, max, label) =>

@@ -49,7 +49,7 @@ function change({ bytes: after, base_bytes: before }) {
   if (before === undefined) return ["ok", "Added", bytes(after ?? 0)];
   if (after === undefined) return ["bad", "Removed", bytes(before)];
   const growth = `${bytes(Math.abs(after - before))} ${after > before ? "larger" : "smaller"}`;
-  return ["busy", "Changed", `${bytes(after)}, ${after === before ? "same size" : growth}`];
+  return ["busy", "Changed", `${bytes(after)} (${after === before ? "same size" : growth})`];
 }
 
 /** @param {FileEntry} file @param {boolean} isComparison @param {VNode["props"]} [opens] the link to the served file */
@@ -71,7 +71,7 @@ function summary({ added, removed, changed }, { release, files }, base) {
     "p.release-summary",
     { role: "status" },
     h("strong", null, `From ${base} to ${release}: `),
-    counts.map(([kind, total]) => `${number(total)} ${kind}`).join(", "),
+    counts.map(([kind, total], index) => [index > 0 && ", ", h("span", null, `${number(total)} ${kind}`)]),
   );
 }
 
@@ -175,8 +175,10 @@ export function releaseView(page) {
   /** @param {Release} release @param {Channel} channel @param {string} now */
   function filesCard(release, channel, now) {
     const others = channel.releases.filter((one) => one !== release).reverse();
-    const compared = page.query.base || predecessor(release, channel, now)?.release;
-    const base = page.query.show === "all" ? undefined : compared;
+    const before = predecessor(release, channel, now);
+    const compared = page.query.base || before?.release;
+    const lacksBefore = !page.query.base && before?.is_here === false;
+    const base = page.query.show === "all" || lacksBefore ? undefined : compared;
     const selection = { base, search: page.query.search, offset: Math.max(0, Number(page.query.offset) || 0) };
     /** @param {string} label @param {boolean} isCurrent @param {import("./api.js").Query} query */
     const tab = (label, isCurrent, query) =>
@@ -185,6 +187,9 @@ export function releaseView(page) {
       "Files",
       [
         controls(others, selection, (changes) => page.setQuery({ ...changes, offset: undefined })),
+        lacksBefore &&
+          release.is_here &&
+          h("p.release-summary.muted", null, `All files are listed, because ${compared} is not here to compare with.`),
         fileList(release, selection, channel, now),
       ],
       others.length > 0 &&
