@@ -18,6 +18,8 @@ package struct Row {
 
     /// The line on which the row starts, or its number in a sheet.
     package var line = 0
+    /// What a sheet says about some of the cells.
+    package var notes: [(index: Int, note: CellNote)] = []
     var bytes: [UInt8] = []
     private var cells: [(end: Int, isNumber: Bool, isText: Bool)] = []
 
@@ -43,6 +45,7 @@ package struct Row {
         self.line = line
         bytes.removeAll(keepingCapacity: true)
         cells.removeAll(keepingCapacity: true)
+        if !notes.isEmpty { notes.removeAll(keepingCapacity: true) }
     }
 
     package mutating func append(_ cell: Bytes, isNumber: Bool = false, isText: Bool = false)
@@ -59,6 +62,12 @@ package struct Row {
 package protocol RowReader: AnyObject {
     /// Replaces `row` with the next one. Returns false at the end.
     func read(into row: inout Row) throws -> Bool
+    /// The notes on each column, which are complete after the last row.
+    var columnNotes: [Int: [ColumnNote]] { get }
+}
+
+extension RowReader {
+    package var columnNotes: [Int: [ColumnNote]] { [:] }
 }
 
 extension UInt8 {

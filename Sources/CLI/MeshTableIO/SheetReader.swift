@@ -4,13 +4,29 @@ import MeshTable
 
 /// Streams the rows of one worksheet. A formula gives the result that was saved with it.
 final class SheetReader: RowReader {
+    private let sheet: Workbook.Sheet
     private let workbook: Workbook
     private let events: XMLEvents
     private let trims: Bool
     private let warnings: Warnings
     private var line = 0
+    /// For each column, the last line that an array formula fills.
+    private var formulaEnds: [Int: Int] = [:]
+    /// For each column, the lowest merge that covers one of its cells.
+    private var merges: [Int: ColumnNote] = [:]
+    private var hiddenColumns: Set<Int> = []
+
+    var columnNotes: [Int: [ColumnNote]] {
+        var notes = merges.mapValues { [$0] }
+        for column in hiddenColumns {
+            notes[column, default: []].append(
+                (Int.max, "it is hidden, but was read like any other"))
+        }
+        return notes
+    }
 
     init(_ sheet: Workbook.Sheet, of workbook: Workbook, trims: Bool, warnings: Warnings) throws {
+        self.sheet = sheet
         self.workbook = workbook
         self.trims = trims
         self.warnings = warnings
@@ -25,13 +41,17 @@ final class SheetReader: RowReader {
                 guard number > line else { throw corrupt("its rows are out of order") }
                 line = number
                 row.reset(line: line)
-                if ["1", "true"].contains(attributes["hidden"]) {
+                if attributes.flag("hidden") == true || attributes["ht"] == "0" {
                     warnings.add("a hidden row was read like any other", line: line)
                 }
-            case .start("c", let attributes): try readCell(attributes, into: &row)
-            case .start("mergeCell", _):
-                warnings.add(
-                    "the sheet has merged cells; only the first cell of each has the value")
+            case .start("c", let attributes):
+                try append(StoredCell(attributes, from: events), to: &row)
+            case .start("col", let attributes) where attributes.flag("hidden") == true:
+                guard let first = Int16(attributes["min"] ?? ""),
+                    let last = Int16(attributes["max"] ?? ""), first <= last
+                else { throw corrupt("a range of columns is invalid") }
+                hiddenColumns.formUnion(Int(first) - 1..<Int(last))
+            case .start("mergeCell", let attributes): try addMerge(attributes["ref"] ?? "")
             case .end("row"): return true
             default: break
             }
@@ -39,35 +59,52 @@ final class SheetReader: RowReader {
         return false
     }
 
-    private func readCell(_ attributes: XMLEvents.Attributes, into row: inout Row) throws {
-        let reference = attributes["r"] ?? ""
-        let column = CellText.column(of: reference) ?? row.count
+    private func addMerge(_ reference: String) throws {
+        let quoted = Bytes(reference.utf8).quoted
+        guard let range = CellRange(reference) else { throw corrupt("\(quoted) is not a range") }
+        let note: ColumnNote = (
+            range.lines.upperBound,
+            "it has merged cells, such as \(quoted); only the first cell of each has the value"
+        )
+        for column in range.columns.dropFirst(range.lines.count == 1 ? 1 : 0)
+        where note.lastLine > merges[column]?.lastLine ?? 0 {
+            merges[column] = note
+        }
+    }
+
+    private func append(_ cell: StoredCell, to row: inout Row) throws {
+        let column = CellText.column(of: cell.reference) ?? row.count
         guard column >= row.count else { throw corrupt("its cells are out of order") }
-        var (stored, hasFormula): (Bytes?, Bool) = (nil, false)
-        cell: while let event = try events.next() {
-            switch event {
-            case .start("v", _): stored = try events.text()[...]
-            case .start("is", _): stored = try events.text(of: "t")[...]
-            case .start("f", _): hasFormula = true
-            case .end("c"): break cell
-            default: break
-            }
-        }
-        let type = attributes["t"] ?? "n"
-        if hasFormula, stored?.isEmpty != false, type != "str" || stored == nil {
-            throw TableError(
-                "the formula in cell \(reference) has no saved result; open the workbook in a spreadsheet program and save it again",
-                line: line)
-        }
         while row.count < column { try row.append([]) }
-        guard let stored, !stored.isEmpty else { return try row.append([]) }
-        guard type == "n" else { return try row.append(try text(stored, type: type)) }
-        let style = attributes["s"].flatMap { Int($0) } ?? 0
-        let format = workbook.formats.indices.contains(style) ? workbook.formats[style] : .number
-        guard let value = format.text(of: stored.trimmed, uses1904: workbook.uses1904) else {
-            throw corrupt("\(stored.quoted) in cell \(reference) is not a number")
+        if let range = cell.filledRange {
+            for filled in range.columns { formulaEnds[filled] = range.lines.upperBound }
         }
-        try row.append(Bytes(value.text.utf8), isNumber: value.isNumber)
+        if cell.lacksResult {
+            // With a number as the placeholder, a row of sums is still recognised as a total.
+            row.notes.append((column, .uncalculated))
+            return try row.append(Bytes("0".utf8), isNumber: true)
+        }
+        if cell.hasFormula || line <= formulaEnds[column] ?? -1,
+            let note = try workbook.formulaTrust(of: sheet).note
+        {
+            row.notes.append((column, note))
+        }
+        guard let stored = cell.value, !stored.isEmpty else { return try row.append([]) }
+        let format = workbook.format(ofStyle: cell.style)
+        let note: CellNote?
+        if cell.type == "n" {
+            guard let value = format.text(of: stored.trimmed, uses1904: workbook.uses1904) else {
+                throw corrupt("\(stored.quoted) in cell \(cell.reference) is not a number")
+            }
+            try row.append(Bytes(value.text.utf8), isNumber: value.isNumber, isText: value.isCode)
+            note = value.note
+        } else {
+            try row.append(try text(stored, type: cell.type))
+            note =
+                cell.type == "e"
+                ? .warning("a cell holds the spreadsheet error \(stored.quoted)") : format.textNote
+        }
+        if let note { row.notes.append((column, note)) }
     }
 
     private func text(_ stored: Bytes, type: String) throws -> Bytes {
@@ -75,7 +112,6 @@ final class SheetReader: RowReader {
         switch type {
         case "b": return Bytes((["1", "true"].contains(stored.string) ? "true" : "false").utf8)
         case "d": return stored.string.hasSuffix("T00:00:00") ? stored.dropLast(9) : stored
-        case "e": warnings.add("a cell holds the spreadsheet error \(stored.quoted)", line: line)
         case "s":
             guard let index = Int(stored.string), let shared = try workbook.strings.text(at: index)
             else { throw corrupt("a cell refers to a missing text") }

@@ -75,7 +75,7 @@ package final class TableFile {
                 "no sheet '\(options.sheet ?? "")' for --sheet; the sheets are \(names)")
         }
         let candidates = sheets.map { [options] sheet in
-            TableCandidate(.sheet(sheet.name)) {
+            TableCandidate(.sheet(sheet.name), summaryRows: options.summaryRows) {
                 try SheetReader(sheet, of: workbook, trims: options.trims, warnings: $0)
             }
         }

@@ -19,8 +19,11 @@ final class Workbook {
     let strings: SharedStrings
     private(set) var sheets: [Sheet] = []
     /// The format of each cell style.
-    private(set) var formats: [CellFormat] = []
+    private var formats: [CellFormat] = []
+    private let general = CellFormat(builtIn: 0)
     private(set) var uses1904 = false
+    private var needsCalculation = false
+    private var trustByPath: [String: FormulaTrust] = [:]
 
     init(_ archive: ZipArchive) throws {
         let main = try Self.mainPart(of: archive)
@@ -32,9 +35,14 @@ final class Workbook {
         let paths = Dictionary(parts.filter { $0.type == "worksheet" }.map { ($0.id, $0.path) }) {
             $1
         }
-        try Self.forEach(of: ["workbookPr", "sheet"], in: XMLEvents(main, in: archive)) {
+        try Self.forEach(of: ["workbookPr", "calcPr", "sheet"], in: XMLEvents(main, in: archive)) {
             element, item in
-            if let flag = item["date1904"] { uses1904 = flag == "1" || flag == "true" }
+            if let flag = item.flag("date1904") { uses1904 = flag }
+            if element == "calcPr" {
+                needsCalculation =
+                    item.flag("fullCalcOnLoad") == true || item.flag("calcCompleted") == false
+                    || (item["calcMode"] == "manual" && item.flag("calcOnSave") == false)
+            }
             guard element == "sheet", let path = paths[item["id"] ?? ""] else { return }
             let isHidden = item["state"] ?? "visible" != "visible"
             sheets.append(Sheet(name: item["name"] ?? "", isHidden: isHidden, path: path))
@@ -43,15 +51,41 @@ final class Workbook {
         guard !sheets.isEmpty else { throw TableError("the workbook has no worksheet") }
     }
 
+    func format(ofStyle style: Int) -> CellFormat {
+        formats.indices.contains(style) ? formats[style] : general
+    }
+
+    /// The first call reads the whole sheet, whose calculation flag comes after its rows.
+    func formulaTrust(of sheet: Sheet) throws -> FormulaTrust {
+        if let known = trustByPath[sheet.path] { return known }
+        var trust = FormulaTrust(needsCalculation: needsCalculation)
+        let events = try XMLEvents(sheet.path, in: archive)
+        while let event = try events.next() {
+            switch event {
+            case .start("c", let attributes):
+                let cell = try StoredCell(attributes, from: events)
+                if cell.hasFormula { trust.add(result: cell.value) }
+            case .start("sheetCalcPr", let attributes):
+                if attributes.flag("fullCalcOnLoad") == true { trust.needsCalculation = true }
+            default: break
+            }
+        }
+        trustByPath[sheet.path] = trust
+        return trust
+    }
+
     private func readFormats(_ events: XMLEvents) throws {
-        var (custom, section) = ([Int: CellFormat](), "")
+        var (known, section) = ([Int: CellFormat](), "")
         let elements = ["numFmts", "cellStyleXfs", "cellXfs", "dxfs", "numFmt", "xf"]
         try Self.forEach(of: elements, in: events, countMax: 3 * Self.itemCountMax) {
             element, item in
             let id = item["numFmtId"].flatMap { Int($0) } ?? 0
             switch (section, element) {
-            case ("numFmts", "numFmt"): custom[id] = CellFormat(code: item["formatCode"] ?? "")
-            case ("cellXfs", "xf"): formats.append(custom[id] ?? CellFormat(builtIn: id))
+            case ("numFmts", "numFmt"): known[id] = CellFormat(code: item["formatCode"] ?? "")
+            case ("cellXfs", "xf"):
+                let format = known[id] ?? CellFormat(builtIn: id)
+                known[id] = format
+                formats.append(format)
             case (_, "numFmt"), (_, "xf"): break
             default: section = element
             }
@@ -88,8 +122,8 @@ final class Workbook {
         var all: [Relationship] = []
         try forEach(of: ["Relationship"], in: events) { _, item in
             let target = item["Target"] ?? ""
-            var path = target.hasPrefix("/") ? [] : folder
-            for step in target.split(separator: "/") where step != "." {
+            var path = target.hasPrefix("/") || target.hasPrefix("\\") ? [] : folder
+            for step in ZipArchive.steps(of: target) where step != "." {
                 if step == ".." { _ = path.popLast() } else { path.append(step) }
             }
             let type = String(item["Type"]?.split(separator: "/").last ?? "")
@@ -107,7 +141,9 @@ final class Workbook {
         while let event = try events.next() {
             guard case .start(let name, let item) = event, elements.contains(name) else { continue }
             count += 1
-            size += ["name", "Id", "Type", "Target"].reduce(0) { $0 + (item[$1]?.utf8.count ?? 0) }
+            size += ["name", "Id", "Type", "Target", "formatCode"].reduce(0) {
+                $0 + (item[$1]?.utf8.count ?? 0)
+            }
             guard count <= countMax, size <= itemSizeMax else {
                 throw TableError("the workbook has too many sheets or styles; save it as CSV")
             }

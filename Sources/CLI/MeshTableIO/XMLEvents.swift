@@ -15,6 +15,8 @@ final class XMLEvents {
         fileprivate var all: [(name: String, value: String)] = []
 
         subscript(name: String) -> String? { all.first { $0.name == name }?.value }
+
+        func flag(_ name: String) -> Bool? { self[name].map(["1", "true", "on"].contains) }
     }
 
     private static let depthMax = 64
@@ -76,7 +78,7 @@ final class XMLEvents {
             case .text(let more): if path.last == inner, !path.contains("rPh") { text += more }
             }
             guard text.count <= Row.byteCountMax else {
-                throw TableError("a cell is longer than 1 MiB")
+                throw TableError("a cell is longer than 1 MiB", isLimit: true)
             }
         }
         return text

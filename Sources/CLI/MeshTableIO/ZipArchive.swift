@@ -22,6 +22,7 @@ final class ZipArchive {
     }
 
     private let handle: OpaquePointer
+    private var indexes: [String: UInt64] = [:]
 
     init(_ file: InputFile) throws {
         let descriptor = dup(file.descriptor)
@@ -30,17 +31,33 @@ final class ZipArchive {
             throw TableError("the zip or xlsx file is truncated or corrupt")
         }
         self.handle = handle
+        for index in 0..<UInt64(clamping: zip_get_num_entries(handle, 0)) {
+            guard let name = zip_get_name(handle, index, 0) else {
+                throw failure("an entry's name")
+            }
+            let key = Self.normalized(String(cString: name))
+            indexes[key] = indexes[key] ?? index
+        }
     }
 
     deinit { zip_discard(handle) }
 
-    func contains(_ name: String) -> Bool { zip_name_locate(handle, name, ZIP_FL_NOCASE) >= 0 }
+    /// Splits a path. Some Windows libraries write backslashes.
+    static func steps(of path: String) -> [Substring] { path.split { $0 == "/" || $0 == "\\" } }
+
+    func contains(_ name: String) -> Bool { indexes[Self.normalized(name)] != nil }
 
     func stream(of name: String) throws -> ByteStream {
-        guard let opened = zip_fopen(handle, name, ZIP_FL_NOCASE) else {
-            throw TableError(
-                "cannot read \(name) in the workbook: \(String(cString: zip_strerror(handle)))")
+        guard let index = indexes[Self.normalized(name)] else {
+            throw TableError("the workbook is corrupt: \(name) is missing")
         }
+        var status = zip_stat_t()
+        guard zip_stat_index(handle, index, 0, &status) == 0 else { throw failure(name) }
+        let size = status.size
+        guard size <= Self.entrySizeMax else {
+            throw TableError("\(name) in the workbook expands to more than 4 GiB; save it as CSV")
+        }
+        guard let opened = zip_fopen_index(handle, index, 0) else { throw failure(name) }
         let entry = Entry(opened, of: self)
         var total = 0
         return {
@@ -51,11 +68,19 @@ final class ZipArchive {
                 throw TableError("\(name) in the workbook is corrupt: \(reason)")
             }
             total += count
-            guard total <= Self.entrySizeMax else {
-                throw TableError("\(name) in the workbook expands to more than 4 GiB")
+            guard total <= size else {
+                throw TableError("\(name) in the workbook is corrupt: it exceeds its declared size")
             }
             chunk.removeLast(chunk.count - count)
             return chunk
         }
+    }
+
+    private static func normalized(_ name: String) -> String {
+        steps(of: name.lowercased()).joined(separator: "/")
+    }
+
+    private func failure(_ part: String) -> TableError {
+        TableError("cannot read \(part) in the workbook: \(String(cString: zip_strerror(handle)))")
     }
 }

@@ -23,6 +23,8 @@ struct RowClassifier {
         "total général", "total general", "totaal", "subtotaal", "totale", "subtotale",
     ]
 
+    private static let units = ["%", "g", "kg", "lb", "oz", "ml", "l", "mm", "cm", "m", "pcs"]
+
     private let header: Header
     private let policy: SummaryRows
     /// The fewest fields that a data row can have.
@@ -50,6 +52,9 @@ struct RowClassifier {
         }
         if let verdict = try repeatedHeader(row) { return verdict }
         if policy == .keep { return .read(warning: nil) }
+        if isDecoration(row) {
+            return .skip(warning: "a row of units or a dividing line was skipped")
+        }
         let isAlone = (first + 1..<row.count).allSatisfy { row[$0].isEmpty }
         let asTotal = total(row, first: first)
         let confidence = asTotal ?? (isAlone ? note(row, text: row[first]) : nil)
@@ -94,6 +99,22 @@ struct RowClassifier {
 
     private func canBeRecord(_ row: Row) -> Bool {
         row.count >= widthMin && header.keyIndexes.contains { !row[$0].isEmpty }
+            && !row.notes.contains { $0.note == .uncalculated }
+    }
+
+    /// Matches a row that cannot be a record and holds only rules, such as `-----`, or units
+    /// directly below the header, such as `[kg]`.
+    private func isDecoration(_ row: Row) -> Bool {
+        guard !canBeRecord(row) else { return false }
+        return (0..<row.count).allSatisfy { index in
+            row[index].allSatisfy { "-=_`".utf8.contains($0) }
+                || (sums.rowCount == 0 && Self.isUnit(row[index]))
+        }
+    }
+
+    private static func isUnit(_ cell: Bytes) -> Bool {
+        let name = cell.filter { !"()[]".utf8.contains($0) }[...]
+        return units.contains(where: name.matches) || NumberText.currencies.contains(name.string)
     }
 
     /// A total is certain if its numbers add up, or if it is labelled and cannot be a record.

@@ -17,7 +17,7 @@ package struct Table {
         self.header = header
     }
 
-    package func rows(warnings: Warnings) throws -> DataRows {
+    package func rows(counter: CounterColumns? = nil, warnings: Warnings) throws -> DataRows {
         if header.titleCount > 0 {
             warnings.add(
                 "this line is the header; rows skipped above it: \(header.titleCount)",
@@ -26,9 +26,10 @@ package struct Table {
         if header.columns.contains(where: \.name.isEmpty) {
             warnings.add("a column has values but no name", line: header.row.line)
         }
+        let review = try CellReview(header, counter: counter, warnings: warnings)
         return DataRows(
             try candidate.open(warnings), of: self, summaries: candidate.summaryRows,
-            warnings: warnings)
+            review: review, warnings: warnings)
     }
 }
 
@@ -40,10 +41,13 @@ package final class DataRows {
     private let warnings: Warnings
     private let named: Set<Int>
     private var classifier: RowClassifier
+    private var review: CellReview
 
     fileprivate init(
-        _ reader: any RowReader, of table: Table, summaries: SummaryRows, warnings: Warnings
+        _ reader: any RowReader, of table: Table, summaries: SummaryRows, review: CellReview,
+        warnings: Warnings
     ) {
+        self.review = review
         self.reader = reader
         self.warnings = warnings
         (header, isSheet) = (table.header, table.isSheet)
@@ -60,10 +64,12 @@ package final class DataRows {
                 if let warning { warnings.add(warning, line: row.line) }
             case .read(let warning):
                 try checkShape(of: row)
+                try review.check(row)
                 if let warning { warnings.add(warning, line: row.line) }
                 return true
             }
         }
+        review.finish(reader.columnNotes)
         return false
     }
 

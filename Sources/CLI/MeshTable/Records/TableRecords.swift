@@ -48,7 +48,10 @@ package final class TableRecords: RecordReader {
         isTyped = options.types.infers || !declared.isEmpty
         types = names.map { _ in .text }
         profiles = names.map { _ in ColumnProfile() }
-        rows = try table.rows(warnings: warnings)
+        let used: CounterColumns? = counter.map { [keys, indexes] value in
+            (keys.map { indexes[$0] }, indexes[value])
+        }
+        rows = try table.rows(counter: used, warnings: warnings)
         for name in names {
             var prefix = [UInt8(ascii: prefixes.isEmpty ? "{" : ",")]
             appendJSONString(Bytes(name.utf8), to: &prefix)
@@ -60,7 +63,7 @@ package final class TableRecords: RecordReader {
                 "--key \(wanted) is the column '\(names[key])'; fields keep the header's spelling unless you give --lowercase-names"
             )
         }
-        if isTyped { try inferTypes(of: table) }
+        if isTyped { try inferTypes(of: table, counter: used) }
     }
 
     package func next() throws -> ImportRecord? {
@@ -110,8 +113,8 @@ package final class TableRecords: RecordReader {
         for position in indexes.indices { profiles[position].add(row, at: indexes[position]) }
     }
 
-    private func inferTypes(of table: Table) throws {
-        let all = try table.rows(warnings: Warnings())
+    private func inferTypes(of table: Table, counter used: CounterColumns?) throws {
+        let all = try table.rows(counter: used, warnings: Warnings())
         // The second pass reports a bad row, after the rows before it.
         while (try? all.read(into: &row)) == true { profile() }
         try decideTypes()

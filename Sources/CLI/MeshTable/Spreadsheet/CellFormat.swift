@@ -1,79 +1,84 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a spreadsheet's number format says about the meaning of a number (ECMA-376, 18.8.30).
-package enum CellFormat: Equatable {
-    case number, date, time, duration
-    /// A code that is shown with leading zeros, such as `00000`.
-    case padded(width: Int)
+/// What a spreadsheet's number format says about the meaning of a cell (ECMA-376, 18.8.30).
+package struct CellFormat {
+    private let sections: [FormatSection]
+    private let mismatch: CellNote
+    /// The note for a cell with text, if the format adds to it, as `"SKU-"@` does.
+    package let textNote: CellNote?
 
     /// One of the formats that a workbook need not define.
     package init(builtIn id: Int) {
         switch id {
-        case 14...17, 22, 27...31, 34...36, 50...58: self = .date
-        case 18...21, 32, 33, 45, 47: self = .time
-        case 46: self = .duration
-        default: self = .number
+        case 14...17, 22, 27...31, 34...36, 50...58, 71...74, 77, 81: self.init(code: "yyyy-mm-dd")
+        case 18...21, 32, 33, 45, 47, 75, 76, 78, 80: self.init(code: "h:mm:ss")
+        case 46, 79: self.init(code: "[h]:mm:ss")
+        default: self.init(code: "General")
         }
     }
 
     package init(code: String) {
-        var (rest, symbols) = (Bytes(code.lowercased().utf8), [UInt8]())
-        var isElapsed = false
-        while let byte = rest.popFirst(), byte != UInt8(ascii: ";") {
-            switch byte {
-            case UInt8(ascii: "\""): rest = rest.drop { $0 != byte }.dropFirst()
-            case UInt8(ascii: "\\"), UInt8(ascii: "_"), UInt8(ascii: "*"): rest = rest.dropFirst()
-            case UInt8(ascii: "["):
-                let inner = rest.take { $0 != UInt8(ascii: "]") }
-                isElapsed =
-                    isElapsed || ["h", "hh", "m", "mm", "s", "ss"].contains(where: inner.matches)
-                rest = rest.dropFirst()
-            default: symbols.append(byte)
-            }
-        }
-        func has(_ letters: String) -> Bool { symbols.contains(where: letters.utf8.contains) }
-        if isElapsed {
-            self = .duration
-        } else if has("#?") || (has("0") && !has(":")) {
-            let isPadded = (2...32).contains(symbols.count) && symbols.allSatisfy { $0 == 0x30 }
-            self = isPadded ? .padded(width: symbols.count) : .number
-        } else if has("yd") || (has("m") && !has("hs")) {
-            self = .date
-        } else {
-            self = has("hs") ? .time : .number
-        }
+        let quoted = Bytes(code.utf8).quoted
+        var rest = Substring((code.isEmpty ? "General" : code) + ";")
+        var all: [FormatSection] = []
+        while !rest.isEmpty, all.count < 4 { all.append(FormatSection(reading: &rest)) }
+        sections = all.prefix(3).filter { !$0.isForText || all.count == 1 }
+        mismatch = .warning(
+            "the format \(quoted) shows something other than the cell's value, and only the value is stored; to store what is shown, save the sheet as CSV"
+        )
+        textNote = all.contains { $0.isForText && $0.addsMeaning } ? mismatch : nil
     }
 
     /// The text of a numeric cell: ISO 8601 for dates and times, otherwise all of its digits.
     ///
     /// - Returns: nil if `stored` is not a number.
-    package func text(of stored: Bytes, uses1904: Bool) -> (text: String, isNumber: Bool)? {
+    package func text(of stored: Bytes, uses1904: Bool) -> SheetCell? {
         guard let value = Double(stored.string), value.isFinite else { return nil }
-        let isInteger = stored.allSatisfy(\.isDigit)
-        let plain = isInteger ? stored.string : shortestText(of: value)
-        if case .padded(let width) = self, let whole = UInt64(plain) {
-            return (MeshTable.padded(whole, to: width), true)
+        let plain = stored.allSatisfy(\.isDigit) ? stored.string : shortestText(of: value)
+        var cell = SheetCell(text: plain, isNumber: true)
+        guard let section = section(for: value) else { return cell }
+        switch section.kind {
+        case .date, .time, .duration:
+            cell.note = .warning(
+                "a cell is formatted as a date or time but is not a valid one; its number is stored"
+            )
+            return SerialTime(value, uses1904: uses1904)?.cell(as: section.kind) ?? cell
+        case .padded(let width):
+            if let whole = UInt64(plain) { cell.text = padded(whole, to: width) }
+        case .number: break
         }
-        guard [.date, .time, .duration].contains(self), (0..<3e6).contains(value) else {
-            return (plain, true)
+        cell.isCode = section.isCode
+        let isHidden = value != 0 && !section.showsValue
+        if abs(value) >= 1e15 {
+            cell.note = .warning(
+                "a number has more than the 15 digits that a spreadsheet keeps; if it is a code, format the column as text and enter it again"
+            )
+        } else if section.addsMeaning || isHidden || (value > 0 && section.showsMinus) {
+            cell.note = mismatch
+        } else {
+            cell.note = section.currency.map(CellNote.currency)
         }
-        let total = Int((value * 86_400_000).rounded())
-        let (days, rest) = total.quotientAndRemainder(dividingBy: 86_400_000)
-        if self == .duration || (days == 0 && !(uses1904 && self == .date)) {
-            return (Self.clock(milliseconds: total), false)
-        }
-        // The 1900 system counts 29 February 1900, which did not exist.
-        let epoch = uses1904 ? 24_107 : days < 61 ? 25_568 : 25_569
-        guard let date = CalendarDate(daysSince1970: days - epoch) else { return (plain, true) }
-        return (date.iso + (rest == 0 ? "" : "T" + Self.clock(milliseconds: rest)), false)
+        return cell
     }
 
-    private static func clock(milliseconds: Int) -> String {
-        let (seconds, fraction) = milliseconds.quotientAndRemainder(dividingBy: 1000)
-        let parts = [seconds / 3600, seconds / 60 % 60, seconds % 60]
-        return parts.map { MeshTable.padded($0) }.joined(separator: ":")
-            + (fraction == 0 ? "" : "." + MeshTable.padded(fraction, to: 3))
+    /// Without conditions, the sections are for positive numbers, negative numbers and zero.
+    private func section(for value: Double) -> FormatSection? {
+        if sections.contains(where: { $0.condition != nil }) {
+            return sections.first { $0.condition?.holds(for: value) ?? true }
+        }
+        let index = value > 0 ? 0 : value < 0 ? 1 : 2
+        guard index < sections.count else { return sections.first }
+        // A duration of zero is still a duration where `[h]:mm;;` leaves it blank.
+        return [.time, .duration].contains(sections[0].kind) ? sections[0] : sections[index]
     }
+}
+
+/// A numeric cell as it enters a row.
+package struct SheetCell {
+    package var text: String
+    package var isNumber = false
+    package var isCode = false
+    package var note: CellNote?
 }
 
 /// The shortest text that reads back as the same double. A whole number has no fraction.

@@ -9,6 +9,12 @@ package enum CellText {
         return letters.reduce(0) { 26 * $0 + Int($1 & 0x1f) } - 1
     }
 
+    /// The letters of a zero-based column.
+    static func name(ofColumn index: Int) -> String {
+        let letter = String(Unicode.Scalar(UInt8(0x41 + index % 26)))
+        return index < 26 ? letter : name(ofColumn: index / 26 - 1) + letter
+    }
+
     /// Resolves `_x000D_`, which stands for a character that XML cannot hold.
     package static func unescaped(_ text: [UInt8]) -> [UInt8] {
         guard text.contains(UInt8(ascii: "_")) else { return text }

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshTable
+
+/// A `c` element of a worksheet.
+struct StoredCell {
+    let reference: String
+    let type: String
+    let style: Int
+    private(set) var value: Bytes?
+    private(set) var hasFormula = false
+    /// The cells that an array formula fills. Only the first of them has the formula.
+    private(set) var filledRange: CellRange?
+
+    /// Only a formula that gives text can have an empty result.
+    var lacksResult: Bool { hasFormula && (value.map { $0.isEmpty && type != "str" } ?? true) }
+
+    /// Reads the element that has just started.
+    init(_ attributes: XMLEvents.Attributes, from events: XMLEvents) throws {
+        reference = attributes["r"] ?? ""
+        type = attributes["t"] ?? "n"
+        style = attributes["s"].flatMap { Int($0) } ?? 0
+        while let event = try events.next() {
+            switch event {
+            case .start("v", _): value = try events.text()[...]
+            case .start("is", _): value = try events.text(of: "t")[...]
+            case .start("f", let formula):
+                hasFormula = true
+                if formula["t"] != "shared" { filledRange = formula["ref"].flatMap(CellRange.init) }
+            case .end("c"): return
+            default: break
+            }
+        }
+    }
+}
