@@ -97,7 +97,8 @@ class Scans(unittest.TestCase):
         for key in "bca":
             self.write("times", {key: {"_written_ms": [1]}})
             time.sleep(0.005)
-        written = {one["key"]: one["written_ms"] for one in self.server.http("GET", "/v1/records/times").json()["records"]}
+        listed = self.server.http("GET", "/v1/records/times").json()["records"]
+        written = {one["key"]: one["written_ms"] for one in listed}
         self.assertEqual([one["key"] for one in self.records("times", order="_written_ms.desc", limit=1)], list("acb"))
         self.assertEqual(keys(self.final("times", _written_ms=[f"gt.{written['b']}", f"lt.{written['a']}"])), ["c"])
         self.assertIn("scan=true", str(self.get("times", 400, order="_written_ms", scan="false")))
