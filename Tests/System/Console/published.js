@@ -39,10 +39,11 @@ const attempts = {
 
 if (self.document) self.attempts = attempts;
 else
-  self.addEventListener(
-    "fetch",
-    (event) =>
-      event.request.url.includes("/v1/") &&
-      event.request.headers.has("Authorization") &&
-      event.respondWith(new Response("{}")),
-  );
+  self.addEventListener("fetch", (event) => {
+    const { url, headers } = event.request;
+    if (url.includes("/v1/") && headers.has("Authorization")) event.respondWith(new Response("{}"));
+    if (url.endsWith("/same-opener-policy")) {
+      const fields = { "Content-Type": "text/html", "Cross-Origin-Opener-Policy": "same-origin" };
+      event.respondWith(new Response('<body><script src="published.js"></script>', { headers: fields }));
+    }
+  });

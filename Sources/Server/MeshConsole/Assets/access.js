@@ -1,42 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// Signing in, the caller's permissions, and who changed what.
-/* global isSecureContext */
+// The caller's permissions, paired phones, and who changed what.
 import { get } from "./api.js";
-import { h, submit } from "./dom.js";
+import { h } from "./dom.js";
 import { eventList } from "./events.js";
 import { time } from "./format.js";
-import { me, session, signIn, signOut } from "./session.js";
-import { button, card, command, facts, field, heading, icon, input, loaded, muted, table } from "./widgets.js";
+import { pairingCards } from "./pairing.js";
+import { isPaired, me, session, signOut } from "./session.js";
+import { tokenForm } from "./sign-in.js";
+import { button, card, command, facts, heading, loaded, muted, table } from "./widgets.js";
 
-/** Not a password field: a password manager would offer the token to published pages of this origin. */
-const tokenForm = () =>
-  h(
-    "form.stack",
-    { onsubmit: submit(({ token }) => signIn(token.trim())) },
-    field("Token", input("token", "", { required: true, autofocus: true, "data-secret": true })),
-    h("button.primary", null, "Sign in"),
-  );
-
-export const signInPage = () =>
-  h(
-    "main.sign-in",
-    null,
-    h(
-      "div.card.body.stack",
-      null,
-      h("img", { src: "/ui/icon.svg", alt: "", width: 40, height: 40 }),
-      h("h1", null, "Sign in to Holdfast"),
-      session.notice && h("div.failure", { role: "alert" }, icon("bad"), h("div", null, session.notice)),
-      !isSecureContext && h("p.note", null, "This connection is not encrypted. Use a read-only token."),
-      tokenForm(),
-    ),
-    h(
-      "div.stack.note",
-      null,
-      h("p", null, "No token? Ask your operator, who can create one that only views:"),
-      command("meshctl token create --allow _operator:r --out viewer.token"),
-    ),
-  );
+const LIFETIMES = {
+  page: "Ends when you reload or leave this page",
+  tab: "Ends when you close this tab",
+  browser: "Stays signed in on this device",
+};
 
 /** @param {string} grant */
 function meaning(grant) {
@@ -57,21 +34,26 @@ function meaning(grant) {
 
 /** @type {View} */
 export function accessView(page) {
-  const { token, operator, shares_origin } = me();
+  const { token, operator, site } = me();
   /** @type {Polled<{events: LogEvent[]}> | undefined} */
   const events = operator && page.poll(10, () => get(["events"]));
+  const isPhone = isPaired();
+  const pairing = operator && !isPhone && pairingCards(page);
   return () => [
     heading("Access", [], token && button("Sign out", () => signOut())),
+    pairing && pairing(),
     token
-      ? card("Your token", [
+      ? card(isPhone ? "This device" : "Your token", [
           facts([
             ["Name", token.name],
             ["Expires", token.expires_ms ? time(token.expires_ms) : "Never"],
-            ["Session", shares_origin ? "Ends when you reload or leave this page" : "Ends when you close this tab"],
+            ["Session", LIFETIMES[session.keptBy]],
           ]),
           table(
             ["Grant", "Allows"],
-            token.allow.map((grant) => [h("code", null, grant), meaning(grant)]),
+            token.allow
+              .filter((grant) => !grant.startsWith("_session:"))
+              .map((grant) => [h("code", null, grant), meaning(grant)]),
           ),
         ])
       : card(
@@ -82,7 +64,7 @@ export function accessView(page) {
             h(
               "p",
               null,
-              "On the server's own host you can see its health and use all records. Diagnostics, SQL and rollback need a token.",
+              "On the server's own host you can see its health and use all records. Diagnostics, SQL, rollback and pairing a phone need a token.",
             ),
             tokenForm(),
           ),
@@ -97,20 +79,22 @@ export function accessView(page) {
             : h("p.body.muted", null, "None since this server started. Its log has earlier ones.");
         }),
       ),
-    card(
-      "Manage tokens",
-      h(
-        "div.body.stack",
-        null,
-        h("p", null, "No token can create or revoke tokens. Run these on a server, or through an SSH context:"),
-        command(
-          [
-            "meshctl token create --allow _operator:r --days 90 --out manager.token",
-            "meshctl token create --allow _operator:w --allow '*:w' --allow _sql --days 30 --out operator.token",
-            "meshctl token revoke manager.token",
-          ].join("\n"),
-        ),
-      ),
-    ),
+    !isPhone && tokenCommands(site),
   ];
 }
+
+/** @param {string} site */
+const tokenCommands = (site) =>
+  card(
+    "Manage tokens",
+    h(
+      "div.body.stack",
+      null,
+      h("p", null, "Run these on a server of this site or of the centre, or through an SSH context:"),
+      [
+        `create --site ${site} --allow _operator:r --days 90 --out manager.token`,
+        `create --site ${site} --allow _operator:w --allow '*:w' --allow _sql --days 30 --out operator.token`,
+        `revoke --site ${site} manager.token`,
+      ].map((words) => command(`meshctl token ${words}`)),
+    ),
+  );

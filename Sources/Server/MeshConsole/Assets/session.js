@@ -1,15 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 // Who is signed in, and what they may do. The server enforces it; this only decides what to offer.
-/* global isSecureContext, sessionStorage */
-import { ApiError, authorize, get, now } from "./api.js";
+/* global isSecureContext, setTimeout, clearTimeout */
+import { ApiError, authorize, get, now, request, text } from "./api.js";
+import { forgetToken, storeToken, storedToken } from "./token-storage.js";
 
-const STORED = "holdfast-console-token";
+const RETRY_SECONDS = 3;
+
+/** The token in use, or the one that is being tried. */
+let current = "";
+let retryTimer = 0;
+let isRedeeming = false;
 
 export const session = {
   /** @type {Caller | null} */
   caller: null,
   /** Why nobody is signed in; empty if that needs no explanation. */
   notice: "",
+  /** The server's site, for the sign-in page; empty until it is known. */
+  site: "",
+  /** The code of a pairing link that waits for the user's consent. */
+  pairingCode: "",
+  /**
+   * What holds the token, and so how long it lasts.
+   * @type {"page" | "tab" | "browser"}
+   */
+  keptBy: "page",
   isStarting: true,
   onChange() {},
 };
@@ -49,60 +64,135 @@ export const mayWrite = (namespace, key) =>
   );
 
 /**
- * Signs in with the token of a link or of this tab, or without one where the server allows that.
- * @param {string | null} linked
+ * The grant that marks the token of a paired device.
+ * @param {Caller} caller
  */
-export const start = (linked) => signIn(linked ?? remember() ?? "");
+const sessionMark = (caller) => grants(caller).find(({ namespace }) => namespace === "_session");
+
+export const isPaired = () => !!sessionMark(me());
+
+/**
+ * Whether an address carries a secret, which must not stay in the history.
+ * @param {string} hash
+ */
+export const isSignInLink = (hash) => /^#(token|pair)=/.test(hash);
+
+/**
+ * Follows a sign-in link. For any other address it uses the stored token, or none where the server allows that.
+ * @param {string} hash
+ */
+export function start(hash) {
+  const [, kind, secret] = hash.match(/^#(token|pair)=(.*)/) ?? [];
+  if (kind === "pair") showSignIn("", secret);
+  else signIn(secret ?? storedToken());
+}
+
+export async function acceptPairing() {
+  if (isRedeeming) return;
+  isRedeeming = true;
+  const code = session.pairingCode;
+  try {
+    const options = { body: JSON.stringify({ code }), headers: { "Content-Type": "application/json" } };
+    await signIn(JSON.parse(await text(await request("POST", ["pair"], options))).secret);
+  } catch (error) {
+    const { status, message } = ApiError.from(error);
+    if (status !== 401) showSignIn(`Cannot sign in: ${message}. Try again.`, code);
+    else showSignIn("This link has expired, or was already used or cancelled. Ask for a new QR code.");
+  } finally {
+    isRedeeming = false;
+  }
+}
 
 /** @param {string} secret */
 export async function signIn(secret) {
+  clearTimeout(retryTimer);
+  current = secret;
   try {
     if (!/^[\x21-\x7e]*$/.test(secret)) throw new ApiError(401, "unauthorised", "");
     authorize(secret);
     /** @type {Caller} */
     const caller = await get(["whoami"]);
+    if (secret !== current) return;
     // Browsers isolate the console's window from published pages only on HTTPS and loopback.
     if (caller.shares_origin && !isSecureContext && grants(caller).some(({ right }) => right !== "r")) {
-      return signOut(
+      return dropToken(
         "This token can make changes, and this unencrypted address also serves published pages, which could misuse it. " +
           "Use a read-only token here, or ask your operator to set http.tls or content.listen.",
       );
     }
-    authorize(secret, () => signOut(rejection(caller)));
-    remember(caller.shares_origin ? "" : secret);
-    Object.assign(session, { caller, notice: "", isStarting: false });
+    authorize(secret, () => dropToken(rejection(caller)));
+    const keptBy = await keep(secret, caller);
+    Object.assign(session, { caller, keptBy, site: caller.site, notice: "", pairingCode: "", isStarting: false });
     session.onChange();
   } catch (error) {
-    const { status, message } = ApiError.from(error);
-    if (status !== 401) signOut(`Cannot sign in: ${message}. Check your connection and try again.`);
-    else signOut(secret && "This token is not valid here. It may have expired, or belong to another site.");
+    if (secret === current) failSignIn(ApiError.from(error));
   }
-}
-
-export function signOut(notice = "") {
-  authorize("");
-  remember("");
-  Object.assign(session, { caller: null, notice, isStarting: false });
-  session.onChange();
-}
-
-/** @param {Caller} caller */
-function rejection({ token }) {
-  if (!token) return "This server now requires a token.";
-  const hasExpired = (token.expires_ms ?? Infinity) <= now() + 5000;
-  return `The token “${token.name}” ${hasExpired ? "has expired" : "was revoked"}. Sign in with a new one.`;
 }
 
 /**
- * Reads, writes or (with "") clears this tab's stored token.
- * @param {string} [secret]
+ * Only a refusal discards the token, so a server that is restarting signs nobody out.
+ * @param {ApiError} error
  */
-function remember(secret) {
-  try {
-    if (secret) sessionStorage.setItem(STORED, secret);
-    else if (secret === "") sessionStorage.removeItem(STORED);
-    return sessionStorage.getItem(STORED);
-  } catch {
-    return null; // The browser blocks storage.
+function failSignIn({ status, message }) {
+  if (status !== 401) {
+    showSignIn(`Cannot sign in: ${message}. This page keeps trying.`);
+    retryTimer = setTimeout(() => signIn(current), RETRY_SECONDS * 1000);
+  } else if (!current) showSignIn("");
+  else if (current === storedToken()) dropToken("Your session has ended. Sign in again.");
+  else dropToken("This token is not valid here. It may have expired, or belong to another site.");
+}
+
+/** @param {string} secret @param {Caller} caller @returns {Promise<typeof session.keptBy>} */
+async function keep(secret, caller) {
+  if (!secret || caller.shares_origin) {
+    forgetToken(storedToken());
+    return "page";
   }
+  const isPersistent = sessionMark(caller)?.prefix.startsWith("persistent");
+  if (!(await storeToken(secret, isPersistent ? "localStorage" : "sessionStorage"))) return "page";
+  return isPersistent ? "browser" : "tab";
+}
+
+/** A paired session is also revoked, because nobody else has its secret. */
+export function signOut() {
+  const name = isPaired() && me().token?.name;
+  if (name) {
+    request("DELETE", ["pairings", name], { keepalive: true }).catch(({ status }) => {
+      if (status === 401 || session.caller) return;
+      showSignIn(`You are signed out here, but the server still lists ${name}. Ask your operator to revoke it.`);
+    });
+  }
+  dropToken("");
+}
+
+/** @param {string} notice */
+function dropToken(notice) {
+  forgetToken(current);
+  current = "";
+  showSignIn(notice);
+}
+
+/** @param {string} notice */
+function showSignIn(notice, pairingCode = "") {
+  clearTimeout(retryTimer);
+  authorize("");
+  Object.assign(session, { caller: null, notice, pairingCode, isStarting: false });
+  session.onChange();
+  if (!session.site) findSite();
+}
+
+/** The sign-in page works without the site's name, so a failure is not reported. */
+async function findSite() {
+  session.site = (await get(["servers"]).catch(() => session)).site;
+  if (!session.caller) session.onChange();
+}
+
+/** @param {Caller} caller */
+function rejection(caller) {
+  const { token } = caller;
+  if (!token) return "This server now requires a token.";
+  const cause = (token.expires_ms ?? Infinity) <= now() + 5000 ? "has expired" : "was revoked";
+  return sessionMark(caller)
+    ? `This device's access ${cause}. Ask for a new QR code.`
+    : `The token “${token.name}” ${cause}. Sign in with a new one.`;
 }
