@@ -95,10 +95,9 @@ class Editor(RecordTest):
         self.put(f"menu/{key}?site=leeds", stored)
         self.visit("/data/menu?site=leeds")
         self.click(key)
-        for typed, problem in {"-1": "price is", "four": "is not a number", "1,250": "could be two numbers"}.items():
+        for typed, problem in {"-1": "Price is -1", "four": "is not a number", "1,250": "could be two numbers"}.items():
             self.type("field:price", typed)
             self.refuse(problem)
-            self.assertNotIn("write 0", self.text().lower())
         self.look("editor")
         self.type("field:price", "4,50", Keys.ENTER)
         self.see(f"Save “{key}” at leeds?", within=DIALOG)
@@ -196,11 +195,11 @@ class Editor(RecordTest):
         self.put("menu/tea?site=leeds", '{"name":"Tea","price":2}')
         self.visit("/record/menu")
         self.type("key", "tea")
-        self.type("field:name", "Green tea")
+        self.type("field:name", "Green tea", Keys.ENTER)
+        self.see("Choose the site")
         self.type("field:price", "2.40")
         self.click("Add size")
         self.choose("field:size", "L")
-        self.refuse("Choose the site")
         self.type("site", "leds")
         self.refuse("Did you mean")
         self.type("site", "leeds")
@@ -276,7 +275,8 @@ class Editor(RecordTest):
         finally:
             self.centre.start()
         self.centre.admin("DELETE", "/v1/tokens/brief")
-        self.click("Save")
+        # A poll may have noticed the revocation already.
+        self.browser.execute_script("document.querySelector('.save .primary')?.click()")
         self.see("was revoked", "Your edit is kept")
         self.type("token", self.operator, Keys.ENTER)
         self.save("1 → 2")

@@ -68,7 +68,7 @@ function row({ scope, key, versions }) {
   const [namespace] = scope.split("@");
   const site = siteOf(scope);
   return [
-    h("a.key", { href: link(["record", namespace], { key, site }) }, key),
+    h("a.name", { href: link(["record", namespace], { key, site }) }, h("span.key", null, key)),
     [namespace, site && muted(` at ${site}`)],
     difference(versions),
     time(Math.max(...versions.map(({ written_ms = 0 }) => written_ms))),

@@ -5,7 +5,7 @@ import { number } from "./format.js";
 import { Attempt, addressInputs, bind, caution, checkAddress, confirmWrite, select } from "./record-form.js";
 import { isRetry, readVersions, validate } from "./record-store.js";
 import { InputError, parseNumber } from "./typed.js";
-import { badge, card, field, input, table } from "./widgets.js";
+import { badge, card, facts, field, input } from "./widgets.js";
 
 const OPERATIONS = Object.entries({
   add: "Add",
@@ -87,11 +87,10 @@ export function counter(record) {
     ),
     holders.length > 0 &&
       card("Shares", [
-        table(
-          ["Server", "Share"],
+        facts(
           holders.map(({ server, rights, reachable }) => [
-            [server, " ", reachable === false && badge("bad", "Unreachable")],
-            number(rights),
+            server,
+            [number(rights), " ", reachable === false && badge("bad", "Unreachable")],
           ]),
         ),
         h(

@@ -2,22 +2,21 @@
 // An edit in progress: what the user has typed, and the value that it stands for.
 /* global TextDecoder */
 import { compact, scan, withMembers } from "./json.js";
-import { bytesOf, fieldsOf } from "./merge.js";
+import { fieldsOf } from "./merge.js";
 import { InputError, parseNumber } from "./typed.js";
-import { fromBase64, indent, isJson, isPlainText, toBase64 } from "./values.js";
+import { bodyOf, fromBase64, indent, isJson, isPlainText, toBase64 } from "./values.js";
 
 /** @typedef {import("./merge.js").Value} Value */
 /** @typedef {"text" | "number" | "boolean" | "null" | "json"} Kind */
-
-/** @param {string | undefined} text */
-const isTypable = (text) => isPlainText({ key: "", etag: "", text });
 
 /** @param {string} json @returns {{kind: Kind, typed: string}} */
 function inputFor(json) {
   if (json === "null") return { kind: "null", typed: "" };
   if (json === "true" || json === "false") return { kind: "boolean", typed: json };
   if (/^[-\d]/.test(json)) return { kind: "number", typed: json };
-  if (json.startsWith('"') && isTypable(JSON.parse(json))) return { kind: "text", typed: JSON.parse(json) };
+  if (json.startsWith('"') && isPlainText({ text: JSON.parse(json) })) {
+    return { kind: "text", typed: JSON.parse(json) };
+  }
   return { kind: "json", typed: indent(json) };
 }
 
@@ -28,6 +27,7 @@ export class Field {
   constructor(name, original) {
     const { kind, typed } = inputFor(original ?? '""');
     this.name = name;
+    this.isNamedByUser = !name && original === undefined;
     this.original = original;
     this.kind = kind;
     this.typed = typed;
@@ -76,8 +76,8 @@ export class Draft {
   /** @param {Value} value @param {import("./json.js").Members} [fields] */
   #load(value, fields) {
     this.fields = fields && [...fields].map(([name, json]) => new Field(name, json));
-    this.isBase64 = !fields && !isTypable(value.text);
-    this.text = this.isBase64 ? toBase64(bytesOf(value)) : (value.text ?? "");
+    this.isBase64 = !fields && !isPlainText(value);
+    this.text = this.isBase64 ? toBase64(bodyOf(value)) : (value.text ?? "");
   }
 
   showRaw() {
@@ -91,17 +91,23 @@ export class Draft {
     this.#load(value, fields);
   }
 
+  /** @param {Field} field */
+  nameProblem(field) {
+    if (field.original !== undefined) return undefined;
+    if (!field.name.trim()) return "Give this field a name.";
+    if (field.name !== field.name.trim()) return "The name starts or ends with a space. Remove it.";
+    const isTaken = this.fields?.some((other) => other !== field && !other.isRemoved && other.name === field.name);
+    return isTaken ? "Another field has this name." : undefined;
+  }
+
   /**
    * Why a field cannot be saved, if it cannot.
    * @param {Field} field
    */
   problem(field) {
     if (field.isRemoved) return undefined;
-    if (field.original === undefined) {
-      if (!field.name.trim()) return "Give this field a name.";
-      const isTaken = this.fields?.some((other) => other !== field && !other.isRemoved && other.name === field.name);
-      if (isTaken) return "Another field has this name.";
-    }
+    const misnamed = this.nameProblem(field);
+    if (misnamed) return misnamed;
     try {
       field.json();
     } catch (error) {

@@ -28,6 +28,16 @@ export function newField(name, schema) {
   return field;
 }
 
+/**
+ * Enter would otherwise leave an unnoticed line break in a name. Shift+Enter inserts one.
+ * @param {KeyboardEvent & {target: HTMLTextAreaElement}} event
+ */
+function submitOnEnter(event) {
+  if (event.key !== "Enter" || event.shiftKey || event.isComposing || event.target.value.includes("\n")) return;
+  event.preventDefault();
+  event.target.form?.requestSubmit();
+}
+
 /** @param {Field} field @param {Schema | undefined} schema of the field @param {VNode["props"]} props */
 function control({ kind, typed }, schema, props) {
   if (kind === "null") return muted("No value");
@@ -46,6 +56,7 @@ function control({ kind, typed }, schema, props) {
   return h(kind === "text" ? "textarea.prose" : "textarea", {
     ...props,
     rows,
+    onkeydown: kind === "text" ? submitOnEnter : undefined,
     spellcheck: "false",
     autocapitalize: "off",
   });
@@ -67,6 +78,8 @@ export function draftInputs(draft, schema, showsProblems, update) {
     const rules = schema?.properties?.[name];
     const problem = showsProblems && draft.problem(field);
     const help = problem || rules?.description;
+    const isMisnamed = !!problem && !!draft.nameProblem(field);
+    const marks = { "aria-invalid": !!problem && "true", "aria-describedby": !!help && `${id}-help` };
     const action = isRemoved ? "Restore" : "Remove";
     function toggle() {
       if (isNew) fields.splice(index, 1);
@@ -76,9 +89,10 @@ export function draftInputs(draft, schema, showsProblems, update) {
     return h(
       `div.member${field.isChanged ? ".changed" : ""}`,
       { key: field },
-      isNew
+      field.isNamedByUser
         ? input(`name-${index}`, name, {
             ...bind(field, "name"),
+            ...(isMisnamed && marks),
             "aria-label": "Field name",
             placeholder: "Field name",
           })
@@ -93,9 +107,8 @@ export function draftInputs(draft, schema, showsProblems, update) {
               id,
               key: kind,
               name: `field:${name}`,
-              "aria-label": isNew && `Value of ${title}`,
-              "aria-invalid": !!problem && "true",
-              "aria-describedby": !!help && `${id}-help`,
+              "aria-label": field.isNamedByUser && `Value of ${title}`,
+              ...(!isMisnamed && marks),
             }),
         help && h(problem ? "p.note.caution" : "p.note", { id: `${id}-help` }, help),
       ),

@@ -18,16 +18,13 @@ export const isFile = (value) => value?.content_type === "application/vnd.holdfa
 /** @param {string | undefined} text @returns {Value | undefined} */
 export const jsonValue = (text) => (text === undefined ? undefined : { content_type: "application/json", text });
 
-/** @param {Value} value */
-export const bytesOf = (value) => bodyOf({ key: "", etag: "", ...value });
-
 /** @param {Value | undefined} value */
 export const fieldsOf = (value) =>
   value?.text && isJson(value.content_type) && !isFile(value) ? members(value.text) : undefined;
 
 /** @param {Value} value */
 const normalized = (value) =>
-  toBase64(bytesOf(value.text && isJson(value.content_type) ? { text: compact(value.text) } : value));
+  toBase64(bodyOf(value.text && isJson(value.content_type) ? { text: compact(value.text) } : value));
 
 /**
  * Spacing in JSON does not count as a difference.

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The requests that read, validate and write one record.
 import { ApiError, get, request } from "./api.js";
-import { bytesOf } from "./merge.js";
 import { mayRead } from "./session.js";
-import { randomId, toBase64 } from "./values.js";
+import { bodyOf, randomId, toBase64 } from "./values.js";
 
 /** @typedef {{namespace: string, key: string, site?: string}} Address */
 /**
@@ -62,7 +61,7 @@ export async function readAuthors(site) {
  */
 export async function validate({ namespace, key, site }, { op, value, etag, ttl, by }) {
   const put = value && {
-    base64: toBase64(bytesOf(value)),
+    base64: toBase64(bodyOf(value)),
     content_type: value.content_type,
     if_match: etag,
     if_absent: !etag,
@@ -113,7 +112,7 @@ export async function send(address, write) {
         })
       : request(op.toUpperCase(), path, {
           query,
-          body: value && bytesOf(value),
+          body: value && bodyOf(value),
           headers: {
             ...headers,
             ...(etag ? { "If-Match": `"${etag}"` } : { "If-None-Match": "*" }),

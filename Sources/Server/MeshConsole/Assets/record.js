@@ -8,13 +8,14 @@ import { h } from "./dom.js";
 import { Edit, editor } from "./editor.js";
 import { downloadButton } from "./file.js";
 import { bytes, duration, time } from "./format.js";
-import { bytesOf, isFile } from "./merge.js";
+import { isFile } from "./merge.js";
 import { link } from "./page.js";
 import { audienceOf, caution, confirmWrite, needsSite } from "./record-form.js";
 import { readAuthors, readVersions, unless } from "./record-store.js";
 import { mayRead, mayWrite, me } from "./session.js";
 import { knownSites, unknownSite } from "./sites.js";
 import { confirmDiscard, discard, protect, unsavedAt } from "./unsaved.js";
+import { bodyOf } from "./values.js";
 import { showValue } from "./versions.js";
 import { badge, button, card, empty, facts, heading, loaded } from "./widgets.js";
 
@@ -65,8 +66,10 @@ async function load(address) {
     /** @type {{server: string, rights: number, reachable?: boolean}[]} */
     holders: rights?.holders ?? [],
     /** @param {Version} version */
-    origin: ({ author = "", written_ms }) =>
-      `${names?.get(author) ?? "Written"}${written_ms ? `, ${time(written_ms)}` : " at an unknown time"}`,
+    origin(version) {
+      const name = names?.get(version.author ?? "") ?? `Version ${versions.indexOf(version) + 1}`;
+      return version.written_ms ? `${name}, ${time(version.written_ms)}` : name;
+    },
   };
 }
 
@@ -77,7 +80,7 @@ function summary({ address, policy, versions: [current], readOnly }) {
   const parts = [
     `${isFile(current) ? "File" : (KINDS[policy.merge ?? ""] ?? "Record")} ${audienceOf(address, policy)}`,
     current.written_ms && `written ${time(current.written_ms)}`,
-    hasSize && bytes(bytesOf(current).length),
+    hasSize && bytes(bodyOf(current).length),
   ];
   const seconds = (Date.parse(current.expires ?? "") - now()) / 1000;
   return h(
@@ -104,7 +107,9 @@ function viewer(record, version) {
         head
           ? [facts(Object.entries({ Size: bytes(head.size), Type: head.type })), h("footer.stack", null, download())]
           : h("div.body", null, showValue(version)),
-        version.numbers?.map(({ number, series }) => h("footer.key", null, `Receipt number ${number} of ${series}`)),
+        version.numbers?.map(({ number, series }) =>
+          h("footer.key", null, `Receipt number ${number}`, h("p.note", null, `Series ${series}`)),
+        ),
       ],
       !record.readOnly && button("Delete", () => record.remove(version), "plain.caution"),
     );

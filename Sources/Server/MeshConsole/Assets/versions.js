@@ -2,9 +2,9 @@
 // Shows a value, what an edit changes in it, and the choice between its versions.
 import { h } from "./dom.js";
 import { bytes, count } from "./format.js";
-import { bytesOf, compare, differs, fieldsOf, isFile } from "./merge.js";
+import { compare, differs, fieldsOf, isFile } from "./merge.js";
 import { InputError } from "./typed.js";
-import { indent, isJson } from "./values.js";
+import { bodyOf, indent, isJson } from "./values.js";
 import { badge, muted } from "./widgets.js";
 
 /** @typedef {import("./merge.js").Value} Value */
@@ -22,7 +22,7 @@ const WORDS = new Map([
  */
 function wording(value) {
   const { text, content_type } = value;
-  if (text === undefined) return `Binary data, ${bytes(bytesOf(value).length)}`;
+  if (text === undefined) return `Binary data, ${bytes(bodyOf(value).length)}, as Base64:\n${value.base64 ?? ""}`;
   if (!isJson(content_type)) return text;
   try {
     const parsed = JSON.parse(text);
