@@ -3,7 +3,7 @@
 internal import MeshCore
 internal import MeshQuery
 
-/// A search without an index: each word must occur in the key or in a string or number of the value.
+/// A search without an index: each word must be in the key or in a string or number of the value.
 struct SubstringSearch: Sendable {
     private let words: [[UInt8]]
 
