@@ -68,20 +68,24 @@ class Table(ConsoleTest):
 
         seeds = f"--mesh-seeds={centre.address}"
         cls.leeds, york = (cls.mesh.join(site, site) for site in ("leeds", "york"))
-        for shop, history in {cls.leeds: {2: range(100, 105), 1: range(105, 125)}, york: {1: range(200, 210)}}.items():
+        for shop in (cls.leeds, york):
             shop.start(seeds)
             eventually(lambda shop=shop: shop.http("GET", "/v1/records/orders").status == 200, "the namespaces")
             shop.wait_until_caught_up()
             shop.stop()
-            for days, numbers in history.items():
-                start_in_the_past(shop, days)
-                write(shop, "orders", orders(numbers))
-                write(shop, "notes", {"opening": f"{shop.name} opens at 9"})
-                shop.stop()
-            write(centre, "notes", {"opening": "All open at 8"})
+        # The shops work while the centre is off, so their notes conflict.
+        centre.stop()
+        history = [(cls.leeds, 2, range(100, 105)), (cls.leeds, 1, range(105, 125)), (york, 1, range(200, 210))]
+        for shop, days, numbers in history:
+            start_in_the_past(shop, days)
+            write(shop, "orders", orders(numbers))
+            write(shop, "notes", {"opening": f"{shop.name} opens at 9"})
+            shop.stop()
+        centre.start()
+        for shop in (cls.leeds, york):
             shop.start(seeds)
             write(shop, "orders", orders(range(300, 305)))
-            assert shop.http("PUT", "/v1/records/notes/seen?ack=central&wait=30s", b"yes").status < 300
+        eventually(lambda: centre.http("GET", "/v1/conflicts").json().get("conflicts"), "the conflict")
         query = "/v1/records/orders?scan=true&site=*&limit=50"
         eventually(lambda: len(centre.http("GET", query).json()["records"]) == 45, "the orders")
         york.stop()
@@ -149,7 +153,7 @@ class Table(ConsoleTest):
         self.look("table-yesterday")
         self.click("order/105")
         self.see("order/105", within="h1")
-        self.click("orders")
+        self.find("//nav[@aria-label='Breadcrumb']/a[last()]").click()
         self.expect(yesterday)
         self.choose("written", "Today")
         self.expect(orders(range(300, 305)))
@@ -300,7 +304,8 @@ class Table(ConsoleTest):
 
     def test_released_addresses(self):
         self.centre.ctl("index", "create", "menu", "cents:number")
-        cursor = eventually(lambda: self.centre.http("GET", "/v1/records/menu?cents=lt.53&limit=50").json().get("page"), "the index")
+        query = "/v1/records/menu?cents=lt.53&limit=50"
+        cursor = eventually(lambda: self.centre.http("GET", query).json().get("page"), "the index")
         for address, keys in {
             "menu?prefix=soup/11&from=soup/117": soups([118, 119]),
             f"menu?where=cents&is=lt&value=53&from={quote(cursor)}": soups([50, 51, 52]),

@@ -12,7 +12,7 @@ import { InputError } from "./typed.js";
 import { badge, button, field, input, loaded } from "./widgets.js";
 
 const OPTIONS_SHOWN = 24;
-const PERIODS = { "": "Written any time", today: "Today", yesterday: "Yesterday", week: "Last 7 days" };
+const PERIODS = { "": "Any time", today: "Today", yesterday: "Yesterday", week: "Last 7 days" };
 
 /**
  * @typedef {import("./columns.js").Column} Column
@@ -85,7 +85,8 @@ function filterPanel({ update, close }, edited) {
         problem = error.message;
         return update();
       }
-      select({ filters: [...state.filters.filter((one) => one !== edited), filter] });
+      const filters = state.filters.map((one) => (one === edited ? filter : one));
+      select({ filters: filters.includes(filter) ? filters : [...filters, filter] });
       close();
     });
     const changed = () => ((problem = ""), update());
@@ -185,7 +186,9 @@ export function toolbar(update) {
     const onclick = () => (isOpen ? close() : open(name, make));
     return h("button.opener", { id: `choose-${name}`, "aria-expanded": String(isOpen), onclick }, label);
   }
-  const onkeydown = (/** @type {KeyboardEvent} */ event) => event.key === "Escape" && panel && close();
+  const onkeydown = (/** @type {KeyboardEvent} */ event) => {
+    if (event.key === "Escape" && panel) close();
+  };
 
   return (choices, controls) => {
     const [{ columns, fields, prefixes, fleet }, { state, select }] = [choices, controls];
