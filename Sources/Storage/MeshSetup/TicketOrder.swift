@@ -28,7 +28,8 @@ package struct TicketOrder {
     /// Why the order is invalid; nil if it is valid.
     package var fault: String? {
         for name in [site, node] + groups where !Name.isValid(name) {
-            return "'\(name)' is not a valid name: use letters, digits, '.', '_' and '-'"
+            return
+                "'\(name)' is not a valid name: use up to 63 ASCII letters, digits, '.', '_' and '-'"
         }
         guard groups.count <= Ticket.groupsMax, seeds.count <= TicketFile.seedsMax else {
             return

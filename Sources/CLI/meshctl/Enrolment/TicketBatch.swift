@@ -36,7 +36,11 @@ struct TicketBatch: ParsableCommand {
 
     func run() throws {
         let orders = try FleetTable.orders(in: file, options: table.options())
-        if dryRun { return FleetTable.show(orders) }
+        if dryRun {
+            FleetTable.show(orders)
+            // A dry run needs no key directory.
+            return try SimilarNames.warn(of: orders, folder: try? keys.folder())
+        }
         let missing = orders.filter { !FileManager.default.fileExists(atPath: path(of: $0)) }
         guard !missing.isEmpty else {
             return Console.complain("all \(orders.count) tickets already exist in \(outDir)")

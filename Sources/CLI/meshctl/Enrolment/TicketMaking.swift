@@ -30,6 +30,7 @@ extension KeyFolder {
         try Sodium.start()
         let root = try root()
         let (enrol, secrets) = (try enrolKey(of: root), try secrets(of: root))
+        try SimilarNames.warn(of: orders, folder: self)
         let times = try ticketTimes(orders.count)
         let files = try zip(orders, times).map { order, time in
             try order.issue(at: time, root: root, enrol: enrol, secrets: secrets)
