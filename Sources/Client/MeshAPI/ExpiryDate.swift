@@ -10,8 +10,6 @@
 package enum ExpiryDate {
     /// The last second of the year 9999. A peer's clock may show anything.
     private static let secondsMax: UInt64 = 253_402_300_799
-    /// The longest time to live.
-    private static let secondsLeftMax: Int = 3650 * 86_400
 
     /// Formats milliseconds since 1970, rounded down to a second.
     package static func text(milliseconds: UInt64) -> String {
@@ -20,8 +18,11 @@ package enum ExpiryDate {
 
     /// The seconds that remain on this machine's clock, rounded up; nil if the text is no time.
     package static func secondsLeft(until text: String) -> Int? {
-        (try? Date(text, strategy: .iso8601)).map {
-            min(Int($0.timeIntervalSinceNow.rounded(.up)), secondsLeftMax)
+        // The parser carries 30 February over into March, so the fields must survive a round trip.
+        let fields: String = text.prefix(19) + "Z"
+        guard (try? Date(fields, strategy: .iso8601))?.ISO8601Format() == fields else { return nil }
+        return (try? Date(text, strategy: .iso8601)).map {
+            Int($0.timeIntervalSinceNow.rounded(.up))
         }
     }
 }

@@ -1,8 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshCore
+
 /// Turns JSON objects into records. A line of `meshctl export` gives the record that it describes.
 package final class JSONRecords: RecordReader {
     private static let checkedCountMax = 100
+    private static let ttlDaysMax: Int = 3650
+    /// An object with three of these members probably comes from an export.
+    private static let exportMembers: [String] = ["scope", "content_type", "etag", "written_ms"]
 
     private var checkedCount = 0
     private let objects: JSONObjectReader
@@ -35,7 +40,8 @@ package final class JSONRecords: RecordReader {
         guard let json = object["expires"], json != Array("null".utf8) else { return nil }
         guard let seconds = object.string("expires").flatMap(options.secondsUntil) else {
             throw TableError(
-                "'expires' must be a time such as 2030-01-31T12:00:00Z", line: object.line)
+                "'expires' must be a time such as 2030-01-31T12:00:00Z, not \(json[...].quoted)",
+                line: object.line)
         }
         return seconds
     }
@@ -43,7 +49,9 @@ package final class JSONRecords: RecordReader {
     private func record(of object: JSONObject) throws -> ImportRecord {
         let parts = try options.key.map { try keyPart($0, of: object) }
         let key = Array(parts.joined(separator: "/").utf8)
-        if object.string("etag") != nil, object["deleted"] == Array("true".utf8) {
+        if object["deleted"] == Array("true".utf8),
+            object.string("etag") != nil || object.string("scope").flatMap({ Scope($0) }) != nil
+        {
             throw TableError("a tombstone cannot be imported; remove this line", line: object.line)
         }
         guard let (scope, value) = try exported(object) else {
@@ -122,18 +130,33 @@ package final class JSONRecords: RecordReader {
 
     private func exported(_ object: JSONObject) throws(TableError) -> (String, ImportRecord.Value)?
     {
-        guard object.string("etag") != nil, object.string("author") != nil,
-            let scope = object.string("scope"), let type = object["content_type"],
+        guard let scope = object.string("scope"), let type = object["content_type"],
+            Scope(scope) != nil || (object.string("etag") != nil && object.string("author") != nil),
             let member = ["text", "base64", "value"].first(where: { object[$0] != nil }),
             let body = object[member]
-        else { return nil }
+        else {
+            if Self.exportMembers.count(where: { object[$0] != nil }) >= 3 {
+                warnings.add(
+                    "this looks like an exported record, but lacks its 'scope', 'content_type' or value, so the whole object is stored",
+                    line: object.line)
+            }
+            return nil
+        }
         if options.isCounter {
             // A counter is exported as {"value":N}. Other records are read like any object.
             let text = object.string(member).map { Array($0.utf8) } ?? body
             return (scope, try value(of: JSONObject(text, line: object.line)))
         }
         var members: [UInt8] = "\"\(member)\":".utf8 + body + ",\"content_type\":".utf8 + type
-        if let seconds = try secondsLeft(of: object) { members += ",\"ttl\":\"\(seconds)s\"".utf8 }
+        if let seconds = try secondsLeft(of: object) {
+            let ttl: Int = min(seconds, Self.ttlDaysMax * 86_400)
+            if ttl < seconds {
+                warnings.add(
+                    "'expires' is beyond the limit, so the record will expire in \(Self.ttlDaysMax) days; remove 'expires' to keep it for ever",
+                    line: object.line)
+            }
+            members += ",\"ttl\":\"\(ttl)s\"".utf8
+        }
         return (scope, .exported(members))
     }
 }
