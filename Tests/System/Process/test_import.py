@@ -6,6 +6,7 @@ import gzip
 import io
 import itertools
 import json
+import re
 import subprocess
 import unittest
 import zipfile
@@ -206,7 +207,7 @@ class ImportTypes(ImportCase):
         self.assertEqual((found, self.stderr), ({"1": row | {"kg": 1250, "day": "2026-03-04"}}, ""))
 
     def test_a_decimal_mark_from_another_column_gets_a_warning(self):
-        self.assertEqual(self.column("sku;kg;price\n1;1,250;4.50\n", "kg", "--types"), [1250])
+        self.assertEqual(self.column("sku;kg;price\n1;1,250;4.50\n", "kg", "--column=kg:number"), [1250])
         self.assertRegex(self.stderr, "column 'kg'.*of other columns.*--decimal")
 
     def test_booleans_of_a_german_spreadsheet(self):
@@ -248,10 +249,10 @@ class ImportWrites(ImportCase):
 
     def test_a_rejected_row_is_named_and_the_count_is_exact(self):
         name = namespace()
-        rows = [f"{n:03},{'x' * 70_000 if n == 25 else ''}\n" for n in range(100)]
+        rows = [f"{n:03}{'%2F' if n == 25 else ''},\n" for n in range(100)]
         result = run_import(name, save("sku,name\n" + "".join(rows)), "--batch=10", check=False)
         written = records(name)
-        self.assert_fails(result, "t.csv:27: key '025'", f" {len(written)} rows were written (lines 2 to 26")
+        self.assert_fails(result, "t.csv:27: key '025%2F'", f" {len(written)} rows were written (lines 2 to 26")
         self.assertEqual(list(written)[:25], [f"{n:03}" for n in range(25)])
         result = run_import(name, save("sku,name\na%2Fb,x\n"), check=False)
         self.assert_fails(result, "t.csv:2: key 'a%2Fb'", "0 rows were written")
@@ -298,8 +299,39 @@ class ImportWrites(ImportCase):
         self.assertIn("shares its key", run_import(copy, file, key="key").stderr)
         self.assertEqual(records(copy), {"7": 1, "7~2": 2})
 
+    def test_an_edited_export_is_restored_or_gets_a_warning(self):
+        name = namespace()
+        server.admin("PUT", f"/v1/records/{name}/7", 1)
+        entry = json.loads(server.ctl("export", name).stdout)
+
+        def restore(without="", **members):
+            row = {member: value for member, value in (entry | members).items() if member != without}
+            return run_import(name, save(json.dumps(row)), key="key", check=False)
+
+        for value, member in enumerate(("author", "etag")):
+            self.assertEqual((restore(member, text=str(value)).stderr, records(name)), ("", {"7": value}))
+        self.assertIn("the whole object is stored", restore("content_type").stderr)
+        for time in ("2031-02-30T00:00:00Z", "2031-02-29T00:00:00Z", "2031-04-31T00:00:00Z", "2031-01-01T25:00:00Z"):
+            self.assert_fails(restore(expires=time), "t.csv:1: 'expires' must be a time", time)
+        for time in ("2400-02-29T00:00:00Z", "2400-02-29T23:30:00.5-02:00"):
+            self.assertIn("t.csv:1: 'expires' is beyond the limit", restore(expires=time).stderr)
+
 
 class ImportFleet(unittest.TestCase):
+    def test_names_that_differ_only_in_case_or_punctuation_get_a_warning(self):
+        def similar(*arguments):
+            result = sandbox.run("meshctl", "ticket", *arguments, f"--keys={mesh.keys}")
+            return re.findall(r"'(\S+)' differs from '(\S+)'", result.stderr)
+
+        rows = ["Soho,a,north", "soho,a,", "soho,b,", "Soho,A,North", "soho.,a,", "HQ,a,", "s1-11,a,", "s11-1,a,"]
+        file = save("\n".join(["site,node,groups", *rows]))
+        pairs = [("soho", "Soho"), ("Soho/A", "Soho/a"), ("North", "north"), ("soho.", "Soho"), ("HQ", "hq")]
+        for flags in (["--dry-run"], []):
+            self.assertEqual(similar("batch", file, "--out-dir=similar", *flags), pairs)
+        single = ("create", "--node=c", "--out=single.ticket")
+        self.assertEqual(similar(*single, "--site=SOHO", "--group=NORTH"), [("SOHO", "Soho"), ("NORTH", "north")])
+        self.assertEqual(similar(*single, "--site=soho"), [])
+
     def test_a_fleet_table_from_a_spreadsheet_gives_tickets(self):
         file = save("Site;Node;Central;Remarks\r\nhq;second;Yes;rack 2\r\n")
         command = ["meshctl", "ticket", "batch", file, f"--keys={mesh.keys}", "--out-dir=tickets"]

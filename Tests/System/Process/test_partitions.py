@@ -159,6 +159,14 @@ class OneFleet(unittest.TestCase):
             shop.ctl("leave")
             self.assertNotIn(f"orders@site/{site}", self.p1.http("GET", "/v1/status").body.decode())
 
+    def test_a_dry_run_is_checked_by_the_server_that_would_write(self):
+        (self.sandbox.path / "dry.csv").write_text("id\ndry\nfirst\n")
+        rows = ("dry.csv", "--key=id", "--dry-run")
+        forwarded = self.p1.ctl("import", "orders", *rows, f"--site={HIGH[0]}", check=False)
+        self.assertRegex(forwarded.stderr, "dry.csv:3: key 'first'.*exists")
+        self.assertEqual(self.p2.http("GET", f"/v1/records/orders/dry?site={HIGH[0]}").status, 404)
+        self.assertIn("dry.csv:2: key 'dry'", self.low.ctl("import", "prices", *rows, check=False).stderr)
+
     def test_prices_of_any_partition_reach_every_site(self):
         for number, centre in enumerate((self.p1, self.p2)):
             for path in (f"/v1/records/prices/{number}", f"/v1/records/offers/{number}"):

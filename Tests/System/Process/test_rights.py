@@ -110,6 +110,9 @@ class Spreading(RightsTestCase):
         self.add(self.centre, {"soup": 50})
         a, b = self.open_shop("ab")
         self.expect_holders([a, b], "soup", {"a": 25, "b": 25})
+        sale = {"namespace": "stock", "writes": [{"op": "increment", "key": "soup", "by": -30, "floor": 0}]}
+        dry = a.http("POST", "/v1/batch/dry-run?wait=20s", sale, {"Idempotency-Key": "dry"})
+        self.assertEqual((dry.json()["code"], holders(b, "soup")), ("outcome_unknown", {"a": 25, "b": 25}))
         self.kill(b, [a])
         self.add(a, {"tea": 10})
         self.assertEqual(holders(a, "tea"), {"a": 10})

@@ -4,7 +4,7 @@ import MeshCore
 
 /// A row, ready to be written.
 package struct ImportRecord: Equatable, Sendable {
-    package enum Value: Equatable, Sendable {
+    package enum Value: Hashable, Sendable {
         case json([UInt8])
         /// A value from `meshctl export`: the members of a batch write that carry it, as JSON.
         case exported([UInt8])
@@ -18,9 +18,14 @@ package struct ImportRecord: Equatable, Sendable {
     /// The site that an exported record came from.
     package var site: String?
 
-    init(line: Int, key: [UInt8], value: Value) throws(TableError) {
+    package init(line: Int, key: [UInt8], value: Value) throws(TableError) {
         do throws(KeyError) { _ = try RecordKey(validating: key) } catch {
-            throw TableError("\(key[...].quoted): \(error)", line: line)
+            let isLimit: Bool =
+                switch error {
+                case .tooLong, .tooManyComponents: true
+                default: false
+                }
+            throw TableError("\(key[...].quoted): \(error)", line: line, isLimit: isLimit)
         }
         self.line = line
         self.key = key
@@ -63,11 +68,11 @@ package struct RecordOptions {
 
 extension ImportRecord.Value {
     static func count(_ cell: Bytes, mark: DecimalMark, line: Int) throws(TableError) -> Self {
-        guard let value = NumberText(cell.trimmed, mark: mark)?.integer,
-            value.magnitude <= StrictJSON.integerMax
-        else {
+        let number: Int64? = NumberText(cell.trimmed, mark: mark)?.integer
+        guard let value = number, value.magnitude <= StrictJSON.integerMax else {
             throw TableError(
-                "a counter needs a whole number of at most 53 bits, not \(cell.quoted)", line: line)
+                "a counter needs a whole number of at most 53 bits, not \(cell.quoted)", line: line,
+                isLimit: number != nil)
         }
         return .count(value)
     }

@@ -86,7 +86,7 @@ package final class JSONObjectReader {
             guard text.count < Row.byteCountMax else {
                 throw TableError(
                     "the JSON object is longer than 1 MiB; give an array of objects, or one object per line",
-                    line: start)
+                    line: start, isLimit: true)
             }
             text.append(byte)
             if isInString || !(byte.isSpace || byte.isLineBreak) { compact.append(byte) }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 import MeshClient
 import MeshCore
 import MeshCrypto
@@ -56,6 +55,8 @@ struct BatchWriter: Sendable {
     let client: NodeClient
     let namespace: String
     let name: InputName
+    /// Whether the server only checks the rows. They count as written if it would accept them.
+    let isDryRun: Bool
 
     func write(_ batch: RowBatch, idempotencyKey: String?) async -> BatchOutcome {
         var outcome = BatchOutcome()
@@ -68,7 +69,9 @@ struct BatchWriter: Sendable {
                 try await write(rows, at: batch.site, idempotencyKey: key)
                 outcome.written += rows.count
                 rest = rest.dropFirst(rows.count)
-            } catch let problem as Problem where problem.mayBeAboutOneRow && rows.count > 1 {
+            } catch let problem as Problem
+                where (problem.mayBeAboutOneRow || problem.isOfAddGrant) && rows.count > 1
+            {
                 size = rows.count / 2
             } catch {
                 let status = (error as? Problem)?.status ?? 500
@@ -78,6 +81,25 @@ struct BatchWriter: Sendable {
             }
         }
         return outcome
+    }
+
+    /// Predicts the refusal of a row that repeats a key, by a log or a grant that only adds keys.
+    ///
+    /// A dry run has not stored the earlier row, so the server is shown this one twice.
+    func refusal(ofRepeated row: ImportRecord, at site: String?, isChanged: Bool) async -> Failure?
+    {
+        precondition(isDryRun)
+        if case .count = row.value { return nil }
+        do {
+            try await send(puts([row, row]), to: site, idempotencyKey: nil)
+            return nil
+        } catch let problem as Problem where problem.code == "exists" {
+            // An import skips an entry that a log already has.
+            return isChanged ? failure(problem, rows: [row]) : nil
+        } catch let problem as Problem where problem.status < 500 && !problem.isOfAddGrant {
+            // The row's own batch reports this, unless only the doubling has caused it.
+            return nil
+        } catch { return failure(error, rows: [row]) }
     }
 
     private func write(_ rows: Rows, at site: String?, idempotencyKey: String?) async throws {
@@ -94,7 +116,7 @@ struct BatchWriter: Sendable {
                 do { stored = try await value(of: row, at: site) } catch is Problem {
                     throw problem
                 }
-                if stored.map({ row.value.equals($0.body) }) != true { missing.append(row) }
+                if stored.map({ row.value.body == $0.body }) != true { missing.append(row) }
             }
             try await send(puts(missing[...]), to: site, idempotencyKey: nil)
         }
@@ -162,7 +184,13 @@ struct BatchWriter: Sendable {
         body += writes
         body += "]}".utf8
         try await retryingWhileBusy {
-            try await client.batch(json: body, optionalKey: idempotencyKey)
+            guard isDryRun else {
+                return try await client.batch(json: body, optionalKey: idempotencyKey)
+            }
+            if try await client.dryRun(batch: body, optionalKey: idempotencyKey) { return }
+            ServerWarnings.printOnce(
+                DryRunSupport.caveat(
+                    "the partition of \(site ?? "this site") is too old for a dry run"))
         }
     }
 
@@ -178,10 +206,13 @@ struct BatchWriter: Sendable {
         guard let problem = error as? Problem, let first = rows.first, let last = rows.last else {
             return Failure(of: error) ?? Failure("\(error)")
         }
+        let detail: Substring =
+            problem.isOfAddGrant
+            ? "the key exists, and this token may only add keys"
+            : problem.detail.trimmingPrefix("write \(problem.write ?? 0): ")
         guard rows.count == 1 else {
-            return Failure(name("lines \(first.line) to \(last.line): \(problem.detail)"))
+            return Failure(name("lines \(first.line) to \(last.line): \(detail)"))
         }
-        let detail = problem.detail.trimmingPrefix("write 0: ")
         return Failure(name("key \(first.key[...].quoted): \(detail)", line: first.line))
     }
 }
@@ -199,18 +230,8 @@ func retryingWhileBusy<Value>(_ request: () async throws -> Value) async throws 
 }
 
 extension Problem {
-    var mayBeAboutOneRow: Bool { [400, 403, 409, 413, 415, 422].contains(status) }
-}
+    /// An import sets no conditions, so only a grant that is limited to new keys can cause this.
+    fileprivate var isOfAddGrant: Bool { status == 412 }
 
-extension ImportRecord.Value {
-    fileprivate func equals(_ body: [UInt8]) -> Bool {
-        guard case .exported(let members) = self else { return self == .json(body) }
-        struct Exported: Decodable {
-            let text: String?
-            let base64: Data?
-        }
-        let value = try? JSONDecoder().decode(
-            Exported.self, from: Data("{".utf8) + members + "}".utf8)
-        return value?.text?.utf8.elementsEqual(body) ?? (value?.base64 == Data(body))
-    }
+    var mayBeAboutOneRow: Bool { [400, 403, 409, 413, 415, 422].contains(status) }
 }

@@ -17,7 +17,8 @@ struct Import: AsyncParsableCommand {
             encoding, separator and header are detected; --dry-run shows the result. Cells are \
             stored as text unless you give --types.
 
-            An import stops at a bad row and reports how many rows were written. Correct the row \
+            A file that exceeds a limit is refused before any row is written. Otherwise \
+            an import stops at a bad row and reports how many rows were written. Correct the row \
             and run the same command again. A log keeps the rows that it already has. In other \
             namespaces, each run sets the keys, or counters, to the file's values.
 
@@ -27,8 +28,6 @@ struct Import: AsyncParsableCommand {
             Example:
               meshctl import menu dishes.csv --key sku
             """)
-
-    private static let previewCount = 5
 
     @OptionGroup var connection: Connection
     @OptionGroup var place: Place
@@ -47,7 +46,7 @@ struct Import: AsyncParsableCommand {
             "In a counter namespace, the column with the value. Default: 'value', or the only other one."
     )
     var value: String?
-    @Flag(help: "Read the whole file and show what was detected, but write nothing.")
+    @Flag(help: "Show what was detected and have the server check every row, but write nothing.")
     var dryRun = false
 
     private var name: InputName { InputName(path: file) }
@@ -66,20 +65,28 @@ struct Import: AsyncParsableCommand {
         do {
             let input = try TableFile(file, options: try table.options())
             let client = try connection.client()
-            let policy = try await policy(client)
+            let (policy, obstacle) = try await destination(client)
+            if let obstacle { Console.complain(DryRunSupport.caveat(obstacle)) }
             let source = try ImportSource(
                 input, options: try recordOptions(policy), warnings: warnings)
-            if !isForAllSites { try source.checkSingleSite() }
-            if dryRun { return try preview(source) }
-            try await write(source, client: client, merge: policy?.merge)
+            let scan: FileScan = try scan(source, merge: policy?.merge)
+            let repeats: KeyCount.Repeats = repeats(in: scan)
+            if obstacle == nil {
+                try await send(source, scan, repeats: repeats, client: client, merge: policy?.merge)
+            } else if let badRow = scan.badRow {
+                throw badRow
+            }
+            report(rowCount: scan.rowCount, repeatCount: repeats.count, merge: policy?.merge)
         } catch let error as TableError {
             throw Failure(
                 name(error.message, line: error.line) + (dryRun ? "" : "\n0 rows were written"))
         }
     }
 
-    /// Nil if the server does not show the namespace to these credentials.
-    private func policy(_ client: NodeClient) async throws -> NamespaceView? {
+    /// The namespace, if these credentials show it, and why a dry run cannot use the server.
+    private func destination(_ client: NodeClient) async throws -> (
+        policy: NamespaceView?, obstacle: String?
+    ) {
         do {
             let policies = try await client.namespaces().namespaces.filter { $0.name == namespace }
             let policy = policies.first { $0.current == true } ?? policies.first
@@ -88,13 +95,11 @@ struct Import: AsyncParsableCommand {
                     "cannot read the merge kind of \(namespace): it does not exist, or these credentials do not show it; rows already imported from this file will not be written again"
                 )
             }
-            return policy
+            return (policy, dryRun ? try await DryRunSupport.obstacle(at: client) : nil)
         } catch ClientError.unreachable where dryRun {
-            Console.complain("cannot reach the server, so only the file is checked")
-            return nil
+            return (nil, "cannot reach the server")
         } catch let problem as Problem where dryRun && problem.code == ErrorCode.locked.rawValue {
-            Console.complain("the server is locked, so only the file is checked")
-            return nil
+            return (nil, "the server is locked")
         }
     }
 
@@ -116,87 +121,101 @@ struct Import: AsyncParsableCommand {
         return options
     }
 
-    private func site(of record: ImportRecord) throws -> String? {
-        guard isForAllSites else { return place.site }
-        guard let site = record.site else {
-            throw TableError(
-                "--site '*' needs the output of 'meshctl export' for a per-site namespace",
-                line: record.line)
+    private func scan(_ source: ImportSource, merge: String?) throws -> FileScan {
+        var scan: FileScan = FileScan(
+            limits: RecordLimits(hasFields: merge == "fields"), isForAllSites: isForAllSites,
+            comparesValues: dryRun)
+        var progress: ImportProgress = ImportProgress("read", size: source.input.file.size)
+        defer {
+            progress.end()
+            if dryRun { preview(source, scan) }
         }
-        return site
+        try scan.read(source.records) { progress.show(rows: $0, done: source.input.file.position) }
+        try source.finish()
+        return scan
     }
 
-    private func write(_ source: ImportSource, client: NodeClient, merge: String?) async throws {
+    private func repeats(in scan: FileScan) -> KeyCount.Repeats {
+        do { return try scan.keys.repeats() } catch {
+            Console.complain("could not check for duplicate keys: \(error)")
+            return KeyCount.Repeats()
+        }
+    }
+
+    private func sender(for source: ImportSource, writer: BatchWriter, merge: String?) throws
+        -> BatchSender
+    {
         // Only a log needs idempotency keys: elsewhere, writing a row twice does no harm.
         let fingerprint = merge ?? "log" == "log" ? try source.fingerprint() : nil
         // A batch holds 1,024 records, and each field is one, as is the object itself.
         let rowsMax = merge == "fields" ? source.columnCount.map { max(1, 1024 / ($0 + 1)) } : nil
-        let sender = BatchSender(
-            BatchWriter(client: client, namespace: namespace, name: name),
+        return BatchSender(
+            writer,
             batchSize: min(batch, rowsMax ?? batch),
             identity: fingerprint.map { hash in
                 { "\(namespace) \($0 ?? "") \(keyColumns.joined(separator: "+")) \(hash)" }
             })
-        var progress = ImportProgress(size: source.input.file.size)
-        var keys = KeyCount()
-        var badRow: Failure?
-        do {
-            while sender.failure == nil, let record = try source.records.next() {
-                let site = try site(of: record)
-                if sender.isBatchComplete(before: record, site: site) {
-                    await sender.flush(nextSite: site)
-                    progress.show(rows: sender.writtenCount, bytes: source.input.file.position)
-                }
-                sender.add(record)
-                keys.add(qualifiedKey(of: record))
-            }
-        } catch let error as TableError { badRow = Failure(name(error.message, line: error.line)) }
-        await sender.finish()
-        progress.end()
-        try source.finish()
-        if let failure = sender.failure ?? badRow {
-            throw Failure("\(failure.message)\n\(sender.account)", code: failure.code)
-        }
-        Console.line("\(sender.writtenCount) records")
-        report(&keys, rowCount: sender.writtenCount)
     }
 
-    private func preview(_ source: ImportSource) throws {
-        var (keys, count, shown) = (KeyCount(), 0, [[String]]())
-        defer {
-            let lines = source.summary + [["Rows", "\(count)"]] + shown
-            Console.table(["", ""], lines, noHeaders: true)
+    /// Sends the scanned rows to the server, in the same batches for a dry run as for a real one.
+    private func send(
+        _ source: ImportSource, _ scan: FileScan, repeats: KeyCount.Repeats, client: NodeClient,
+        merge: String?
+    ) async throws {
+        let writer: BatchWriter = BatchWriter(
+            client: client, namespace: namespace, name: name, isDryRun: dryRun)
+        let sender: BatchSender = try sender(for: source, writer: writer, merge: merge)
+        let records: any RecordReader = try scan.cache ?? source.reopened()
+        var progress: ImportProgress = ImportProgress(
+            dryRun ? "checked" : "written", size: scan.rowCount)
+        var badRow: Failure?
+        do {
+            for row in 0..<scan.rowCount where sender.failure == nil {
+                // Exported records may have expired since the scan.
+                guard let record = try records.next() else { break }
+                let site: String? = isForAllSites ? record.site : place.site
+                if dryRun, row == repeats.first || row == repeats.firstChange,
+                    let refusal = await writer.refusal(
+                        ofRepeated: record, at: site, isChanged: row == repeats.firstChange)
+                {
+                    throw refusal
+                }
+                if sender.isBatchComplete(before: record, site: site) {
+                    await sender.flush(nextSite: site)
+                    progress.show(rows: sender.writtenCount, done: sender.writtenCount)
+                }
+                sender.add(record)
+            }
+            if let error = scan.badRow { throw error }
+        } catch { badRow = Failure(of: name.locating(error)) ?? Failure("\(error)") }
+        await sender.finish()
+        progress.end()
+        if let failure = sender.failure ?? badRow {
+            throw Failure(
+                failure.message + (dryRun ? "" : "\n\(sender.account)"), code: failure.code)
         }
-        while let record = try source.records.next() {
-            _ = try site(of: record)
-            keys.add(qualifiedKey(of: record))
-            count += 1
-            guard count <= Self.previewCount else { continue }
-            let value =
+        if !dryRun { Console.line("\(sender.writtenCount) records") }
+    }
+
+    private func preview(_ source: ImportSource, _ scan: FileScan) {
+        let samples: [[String]] = scan.samples.map { record in
+            let value: String =
                 switch record.value {
                 case .json(let bytes), .exported(let bytes): bytes[...].string
                 case .count(let value): "\(value)"
                 }
-            shown.append(["Record", "\(record.key[...].string)  \(value.prefix(1000))"])
+            return ["Record", "\(record.key[...].string)  \(value.prefix(1000))"]
         }
-        try source.finish()
-        report(&keys, rowCount: count)
+        Console.table(
+            ["", ""], source.summary + [["Rows", "\(scan.rowCount)"]] + samples, noHeaders: true)
     }
 
-    private func qualifiedKey(of record: ImportRecord) -> [UInt8] {
-        record.site.map { $0.utf8 + [0] + record.key } ?? record.key
-    }
-
-    private func report(_ keys: inout KeyCount, rowCount: Int) {
+    private func report(rowCount: Int, repeatCount: Int, merge: String?) {
         if rowCount == 0 { Console.complain("warning: " + name("the file has no data rows")) }
-        switch keys.twice() {
-        case 0: break
-        case let twice?:
-            Console.complain(
-                "rows that repeat an earlier key: \(twice) (the last row for each key wins)")
-        case nil:
-            Console.complain(
-                "could not check for duplicate keys: \(keys.failure.map { "\($0)" } ?? "")")
-        }
+        guard repeatCount > 0 else { return }
+        let rule: String =
+            merge == "log"
+            ? "a log takes only one value for each key" : "the last row for each key wins"
+        Console.complain("rows that repeat an earlier key: \(repeatCount) (\(rule))")
     }
 }

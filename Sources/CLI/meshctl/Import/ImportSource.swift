@@ -46,18 +46,9 @@ struct ImportSource {
         return "\(digest)"
     }
 
-    /// Refuses an export of several sites, before its records are mixed in one.
-    func checkSingleSite() throws {
-        guard input.isJSON else { return }
-        let all = JSONRecords(
-            try input.text(warnings: Warnings()), options: options, warnings: Warnings())
-        guard let first = (try? all.next())?.site else { return }
-        while let record = try? all.next() {
-            guard let site = record.site, site != first else { continue }
-            throw TableError(
-                "this export has records of the sites \(first) and \(site); use --site '*' to restore each to its own site",
-                line: record.line)
-        }
+    /// Reads the records from the start, without repeating the warnings.
+    func reopened() throws -> any RecordReader {
+        try ImportSource(input, options: options, warnings: Warnings()).records
     }
 
     /// What was detected, as labels and values.

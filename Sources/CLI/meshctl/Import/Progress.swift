@@ -5,27 +5,29 @@ import MeshProcess
 
 /// How far an import has come, on a terminal.
 struct ImportProgress {
+    private let verb: String
     private let size: Int
     private let began = Date()
     private var shown = Date.distantPast
 
-    init(size: Int) { self.size = size }
+    /// - Parameter size: the whole work, in the unit of `done`.
+    init(_ verb: String, size: Int) { (self.verb, self.size) = (verb, size) }
 
-    mutating func show(rows: Int, bytes: Int) {
+    mutating func show(rows: Int, done: Int) {
         let now = Date()
         guard Console.isErrorTerminal, now.timeIntervalSince(shown) > 0.2 else { return }
         shown = now
         let seconds = max(0.001, now.timeIntervalSince(began))
-        let left = bytes > 0 ? seconds / Double(bytes) * Double(max(0, size - bytes)) : 0
-        let percent = size > 0 ? min(100, 100 * bytes / size) : 100
+        let left = done > 0 ? seconds / Double(done) * Double(max(0, size - done)) : 0
+        let percent = size > 0 ? min(100, 100 * done / size) : 100
         let text =
-            "\r\(rows) rows, \(Int(Double(rows) / seconds))/s"
-            + (bytes > 0 ? ", \(percent) %, \(Int(left)) s left " : " ")
+            "\r\(rows) rows \(verb), \(Int(Double(rows) / seconds))/s"
+            + (done > 0 ? ", \(percent) %, \(Int(left)) s left " : " ")
         StandardStream.errors.write(text.utf8)
     }
 
     func end() {
-        if Console.isErrorTerminal { Console.complain("") }
+        if shown != .distantPast { Console.complain("") }
     }
 }
 

@@ -8,6 +8,7 @@ extension TextEncoding: ExpressibleByArgument {
 }
 
 extension Quoting: ExpressibleByArgument {}
+extension SummaryRows: ExpressibleByArgument {}
 
 /// The flags that override what the table reader detects.
 struct TableFlags: ParsableArguments {
@@ -19,6 +20,8 @@ struct TableFlags: ParsableArguments {
     @Option(help: "How quotes are read: leniently, as in RFC 4180, or as text.")
     var quotes = Quoting.auto
     @Flag(help: "Keep the spaces around values that are not quoted.") var keepPadding = false
+    @Option(help: "Totals and notes among the data: skip the certain ones, keep all, or skip all.")
+    var summaryRows: SummaryRows = .auto
 
     func validate() throws { _ = try options() }
 
@@ -26,6 +29,7 @@ struct TableFlags: ParsableArguments {
         var options = TableOptions()
         (options.encoding, options.sheet) = (encoding, sheet)
         (options.quoting, options.trims) = (quotes, !keepPadding)
+        options.summaryRows = summaryRows
         guard let separator else { return options }
         let bytes = ["tab", "\\t"].contains(separator) ? [9] : Array(separator.utf8)
         guard bytes.count == 1, !"\n\r\"".utf8.contains(bytes[0]) else {

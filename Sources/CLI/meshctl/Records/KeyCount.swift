@@ -1,73 +1,80 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 import MeshBasics
 
-/// Counts keys that stand in a file more than once, in the same memory for a file of any size.
+/// Finds the rows of a file that repeat a key, with at most a 64th of the rows in memory.
 ///
-/// Keys are told apart by their hashes (FNV-1a, 64 bits): of ten million keys two have the same
-/// once in some 400,000 files. Hashes are dealt out to parts by their upper bits, and what a part
-/// has no room for in memory goes to a nameless file. In the end each part is sorted by itself.
+/// It compares 64-bit hashes: among ten million keys, two collide once in about 400,000 files.
+/// The hashes are partitioned into temporary files, which are then sorted one at a time.
 struct KeyCount {
-    private static let parts = 64
-    /// Hashes of a part in memory: a megabyte for all parts.
-    private static let roomOfPart = 2048
+    /// Rows are numbered from 0, in the order in which they were added.
+    struct Repeats {
+        var count: Int = 0
+        /// The first row that has the key of an earlier one.
+        var first: Int?
+        /// The first such row with a different value.
+        var firstChange: Int?
+    }
 
-    private var waiting = [[UInt64]](repeating: [], count: parts)
+    private struct Entry: BitwiseCopyable {
+        let key: Int
+        let value: Int
+        let row: Int
+    }
+
+    private static let partCount: Int = 64
+    private static let bufferedEntriesMax: Int = 2048
+
+    private var buffers: [[Entry]] = Array(repeating: [], count: partCount)
     private var files: [Int: SystemFile] = [:]
-    /// Why keys could not be counted; nil if they were.
-    private(set) var failure: (any Error)?
+    private var rowCount: Int = 0
+    private var failure: (any Error)?
 
-    mutating func add(_ key: [UInt8]) {
+    mutating func add(_ key: [UInt8], valueHash: Int = 0) {
         guard failure == nil else { return }
-        let hash = key.withUnsafeBytes { bytes in
-            bytes.reduce(0xcbf2_9ce4_8422_2325 as UInt64) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
-        }
-        let part = Int(hash >> 58)
-        waiting[part].append(hash)
-        if waiting[part].count >= Self.roomOfPart { spill(part) }
+        var hasher: Hasher = Hasher()
+        key.withUnsafeBytes { hasher.combine(bytes: $0) }
+        let entry: Entry = Entry(key: hasher.finalize(), value: valueHash, row: rowCount)
+        let part: Int = entry.key & (Self.partCount - 1)
+        buffers[part].append(entry)
+        rowCount += 1
+        guard buffers[part].count >= Self.bufferedEntriesMax else { return }
+        do { try spill(part) } catch { failure = error }
     }
 
-    /// How many rows have a key that a row before them has; nil where that was not counted.
-    mutating func twice() -> Int? {
-        var count = 0
-        for part in 0..<Self.parts where failure == nil {
-            do {
-                let hashes = (waiting[part] + (try spilled(part))).sorted()
-                count += zip(hashes, hashes.dropFirst()).count { $0 == $1 }
-            } catch { failure = error }
-        }
-        return failure == nil ? count : nil
-    }
-
-    private mutating func spill(_ part: Int) {
-        do {
-            let file = try files[part] ?? Self.namelessFile()
-            files[part] = file
-            try waiting[part].withUnsafeBytes { try file.write(Array($0)) }
-            waiting[part].removeAll(keepingCapacity: true)
-        } catch {
-            failure = error
-            waiting = [[UInt64]](repeating: [], count: Self.parts)
-        }
-    }
-
-    private func spilled(_ part: Int) throws -> [UInt64] {
-        guard let file = files[part] else { return [] }
-        let bytes = try file.read(at: 0)
-        return bytes.withUnsafeBytes { raw in
-            (0..<raw.count / 8).map {
-                raw.loadUnaligned(fromByteOffset: 8 * $0, as: UInt64.self)
+    /// Throws if the temporary files could not be used.
+    func repeats() throws -> Repeats {
+        if let failure { throw failure }
+        var repeats: Repeats = Repeats()
+        for part in 0..<Self.partCount {
+            var entries: [Entry] = try spilled(part) + buffers[part]
+            entries.sort { ($0.key, $0.row) < ($1.key, $1.row) }
+            for (earlier, later) in zip(entries, entries.dropFirst()) where earlier.key == later.key
+            {
+                repeats.count += 1
+                repeats.first = min(repeats.first ?? .max, later.row)
+                if earlier.value != later.value {
+                    repeats.firstChange = min(repeats.firstChange ?? .max, later.row)
+                }
             }
         }
+        return repeats
     }
 
-    /// A file that is gone with the process, however that ends.
-    private static func namelessFile() throws -> SystemFile {
-        let path = FileManager.default.temporaryDirectory.appending(
-            component: "meshctl-import-\(UUID().uuidString)")
-        try Data().write(to: path, options: .withoutOverwriting)
-        defer { FileManager.default.removeTemporary(path.path) }
-        return try SystemFile(path.path, for: .update)
+    private mutating func spill(_ part: Int) throws {
+        let file: SystemFile = try files[part] ?? .scratch()
+        files[part] = file
+        try buffers[part].withUnsafeBytes { try file.write(Array($0)) }
+        buffers[part].removeAll(keepingCapacity: true)
+    }
+
+    private func spilled(_ part: Int) throws -> [Entry] {
+        guard let file = files[part] else { return [] }
+        let size: Int = MemoryLayout<Entry>.stride
+        return try file.read(at: 0).withUnsafeBytes { raw in
+            (0..<raw.count / size).map {
+                raw.loadUnaligned(fromByteOffset: size * $0, as: Entry.self)
+            }
+        }
     }
 }

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshAPI
+import MeshClient
+import MeshReplication
+
+/// Finds out whether a server can check the rows of a dry run.
+enum DryRunSupport {
+    /// Says what a dry run leaves unchecked, and why.
+    static func caveat(_ reason: String) -> String {
+        "\(reason), so only the file is checked, not the namespace's rules and schema, the grants or the stored keys"
+    }
+
+    /// Why the server cannot check writes; nil if it can.
+    static func obstacle(at client: NodeClient) async throws -> String? {
+        do {
+            // An older server may close the connection on a large body that it has no route for.
+            guard
+                try await retryingWhileBusy({
+                    try await client.dryRun(batch: Array("{}".utf8), optionalKey: nil)
+                })
+            else { return "the server is too old for a dry run" }
+        } catch let problem as Problem where problem.mayBeAboutOneRow {
+            // The route exists, and has refused the empty batch.
+        }
+        return try await isReadOnly(client.caller()) ? "these credentials are read-only" : nil
+    }
+
+    private static func isReadOnly(_ caller: CallerView) -> Bool {
+        guard let token = caller.token else { return false }
+        // A reserved name, such as `_operator`, grants no writes to an application's records.
+        return token.allow.allSatisfy { $0.hasPrefix("_") || AppGrant($0)?.right == .read }
+    }
+}
