@@ -69,7 +69,8 @@ class Values(unittest.TestCase):
             with self.subTest(cells):
                 self.assertEqual(found[name], cells)
                 self.assertRegex(warnings, f"column '{name}': kept as text.*--column '{name}:text'")
-        self.assertEqual(load_columns(columns, "--types", *(f"--column={name}:text" for name in columns)), (columns, ""))
+        flags = [f"--column={name}:text" for name in columns]
+        self.assertEqual(load_columns(columns, "--types", *flags), (columns, ""))
 
     def test_ordinary_columns_need_no_warning(self):
         cases = {
@@ -129,6 +130,11 @@ class Layout(unittest.TestCase):
                 found, warnings = load(STOCK + rest)
                 self.assertEqual(list(found), ["A1", "A2", *keys])
                 self.assertIn(warning, warnings)
+
+    def test_units_and_a_markdown_fence_are_skipped(self):
+        found, warnings = load("```csv\nsku,weight,price\n,(kg),$\nA1,2,3\n```\n", "--types")
+        self.assertEqual(found, {"A1": {"sku": "A1", "weight": 2, "price": 3}})
+        self.assertIn("t.csv:3: a row of units or a dividing line was skipped (and 1 more", warnings)
 
     def test_doubtful_rows_are_kept_with_a_warning(self):
         found, warnings = load(STOCK + "Drinks,,\nsku,title,count\nTotal,,3\n")

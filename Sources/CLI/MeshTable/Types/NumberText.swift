@@ -12,7 +12,7 @@ package enum DecimalMark: String, CaseIterable, Sendable {
 ///
 /// Its digits are copied and never pass through a floating-point value, so nothing is rounded.
 struct NumberText {
-    private static let currencies = [
+    static let currencies = [
         "$", "€", "£", "¥", "₹", "₩", "₽", "₺", "R$", "zł", "Kč", "kr", "USD", "EUR", "GBP", "CHF",
     ]
     private static let groupSeparators = [" ", "'", "\u{a0}", "\u{202f}", "\u{2019}"]
