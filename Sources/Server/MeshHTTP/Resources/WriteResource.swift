@@ -258,7 +258,7 @@ extension WriteResource {
                 .status(204, "The same, for `Prefer: return=minimal`."), pending,
             ],
             handler: .inline { try $0.writes.batch($1) }),
-        // This is not a parameter of the batch, because the oldest servers would ignore it and write.
+        // This needs its own route: the oldest servers would ignore a parameter, and write.
         Route(
             .POST, "/v1/batch/dry-run",
             summary: "Check a batch without writing it. It fails as the batch would now.",
