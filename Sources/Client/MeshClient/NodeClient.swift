@@ -143,7 +143,7 @@ public struct NodeClient: Sendable {
         try await send("PUT", "/v1/namespaces/\(Self.escape(namespace))", body: document)
     }
 
-    private static func site(_ site: String?) -> String {
+    static func site(_ site: String?) -> String {
         site.map { "?site=\(escape($0))" } ?? ""
     }
 
@@ -161,20 +161,6 @@ public struct NodeClient: Sendable {
     /// Takes a token back, at all servers of the site.
     public func revokeToken(_ name: String, site: String? = nil) async throws {
         let path = "/v1/tokens/\(Self.escape(name))" + Self.site(site)
-        _ = try await connection.answer(Call(method: "DELETE", path: path))
-    }
-
-    /// Creates a link that signs a phone in to the console.
-    package func pair(_ request: PairingRequest) async throws -> PairingView {
-        try await send("POST", "/v1/pairings", body: Array(try MeshJSON.encode(request)))
-    }
-
-    package func sessions(site: String?) async throws -> SessionsView {
-        try await get("/v1/pairings" + Self.site(site))
-    }
-
-    package func revokeSession(_ name: String, site: String?) async throws {
-        let path: String = "/v1/pairings/\(Self.escape(name))" + Self.site(site)
         _ = try await connection.answer(Call(method: "DELETE", path: path))
     }
 
@@ -351,7 +337,7 @@ public struct NodeClient: Sendable {
         try Self.decode(try await connection.answer(Call(path: path)))
     }
 
-    private func send<T: Decodable>(_ method: String, _ path: String, body: [UInt8]) async throws
+    func send<T: Decodable>(_ method: String, _ path: String, body: [UInt8]) async throws
         -> T
     {
         try Self.decode(try await connection.answer(Call(method, path, json: body)))

@@ -33,8 +33,9 @@ struct SessionCommand: AsyncParsableCommand {
             var request = PairingRequest()
             (request.name, request.days, request.url) = (name, days, address)
             request.allow = allow.isEmpty ? nil : allow
+            let client = SessionClient(try connection.client())
             let pairing: PairingView
-            do { pairing = try await connection.client().pair(request) } catch let problem
+            do { pairing = try await client.pair(request) } catch let problem
                 as Problem where problem.status == 404
             {
                 throw Failure("this server's release cannot pair phones; upgrade it")
@@ -72,9 +73,9 @@ struct SessionCommand: AsyncParsableCommand {
         @OptionGroup var output: Output
 
         func run() async throws {
-            let client: NodeClient = try connection.client()
+            let client = SessionClient(try connection.client())
             try await output.show {
-                try show(try await client.sessions(site: site.site))
+                try show(try await client.list(site: site.site))
                 return .success
             }
         }
@@ -111,7 +112,7 @@ struct SessionCommand: AsyncParsableCommand {
         @Argument(help: "The name of the session.") var name: String
 
         func run() async throws {
-            try await connection.client().revokeSession(name, site: site.site)
+            try await SessionClient(connection.client()).revoke(name, site: site.site)
         }
     }
 }

@@ -156,7 +156,7 @@ struct SiteTokens {
         return secret
     }
 
-    /// Revokes the tokens of a name, and the sessions that they paired, at all servers of their site.
+    /// Revokes the tokens of a name and their sessions at all servers of their site.
     ///
     /// - Returns: whether there was any.
     func revoke(named name: String, of site: String) async throws -> Bool {

@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+
+/// Pairs phones with a server's console, and manages their sessions.
+package struct SessionClient: Sendable {
+    private let node: NodeClient
+
+    package init(_ node: NodeClient) { self.node = node }
+
+    package func pair(_ request: PairingRequest) async throws -> PairingView {
+        try await node.send("POST", "/v1/pairings", body: Array(try MeshJSON.encode(request)))
+    }
+
+    package func list(site: String?) async throws -> SessionsView {
+        try await node.get("/v1/pairings" + NodeClient.site(site))
+    }
+
+    package func revoke(_ name: String, site: String?) async throws {
+        let path: String = "/v1/pairings/\(NodeClient.escape(name))" + NodeClient.site(site)
+        _ = try await node.connection.answer(Call(method: "DELETE", path: path))
+    }
+}
