@@ -17,7 +17,7 @@ extension FieldIndex {
         return try explainingErrors(in: query.namespace) { try find(query, patience) }
     }
 
-    /// Runs one turn of a query that permits a scan. It waits for the disk.
+    /// Runs one turn of a query that permits a scan. Call it on `scanThread`.
     ///
     /// - Parameter mayUseIndex: false if the caller may read only some keys, because the warnings
     ///   of an index describe all records.

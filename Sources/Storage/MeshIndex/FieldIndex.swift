@@ -11,6 +11,8 @@ package final class FieldIndex: Sendable {
     let store: Store
     package let follower: IndexFollower
     package let turns = InsightTurns()
+    /// Scans take their turns here, so that they occupy one core and none of the store's readers.
+    package let scanThread: Readers = Readers(count: 1)
     let scans = PausedScans()
 
     /// - Parameter path: nil keeps the index in memory.
@@ -28,6 +30,12 @@ package final class FieldIndex: Sendable {
 
     /// Applies the changes since the last call.
     package func catchUp() throws { try follower.catchUp() }
+
+    /// Drops the unfinished scans of a namespace, whose page tokens could reveal erased records.
+    package func cancelScans(of namespace: String) async {
+        // While this runs on their thread, all scans are paused.
+        await Task(executorPreference: scanThread) { self.scans.removeAll(of: namespace) }.value
+    }
 
     /// Shrinks the index's files by a bounded amount, and drops abandoned scans. Call about once
     /// a second.

@@ -201,7 +201,8 @@ class Access(SiteTestCase):
     def assert_undecided(self, server):
         statuses = [self.status(server, token) for token in (self.valid, self.revoked, "unknown")]
         statuses += [server.http("GET", RECORDS + name).status for name in ("stock", "unknown")]
-        self.assertEqual(statuses, [503] * 5)
+        statuses += [server.http("GET", f"{RECORDS}stock?scan=true{site}").status for site in ("", "&site=*")]
+        self.assertEqual(statuses, [503] * 7)
 
     def wait_for_decisions(self, server):
         def is_decided():

@@ -92,6 +92,42 @@ class Scans(unittest.TestCase):
         self.assertEqual((keys(last), last["total"]), (["k10099", "k10098"], MANY))
         self.assertIn("start again", str(self.get("many", 412, **query, scan=token)))
 
+    def test_an_erasure_cancels_paused_scans(self):
+        # Large values make a request read few keys.
+        self.create("guests", {"alice": {"name": "Alice"}})
+        for n in range(100):
+            self.write("guests", {f"k{n}": {"name": "Zoe", "note": "x" * 60_000}})
+        query = {"order": "name", "limit": 1}
+        token = self.get("guests", **query)["scan"]["resume"]
+        output = self.server.ctl("erase", "guests", "alice", f"--keys={self.mesh.keys}", "--yes").stdout
+        (erasure,) = (line.split()[1] for line in output.splitlines() if line.startswith("erasure "))
+
+        def is_done():
+            servers = self.server.admin("GET", f"/v1/erasures/{erasure}").json()["servers"]
+            return any(one["state"] == "done" for one in servers)
+
+        eventually(is_done, "the erasure")
+        # The page token would hold the erased key and name.
+        self.get("guests", 412, **query, scan=token)
+
+    def test_counters_and_fields_are_scanned_as_merged_values(self):
+        self.create("stock", {}, "counter")
+        for n, (key, by) in enumerate([("a", 5), ("b", 7), ("a", 4), ("c", -1)]):
+            self.server.http("POST", f"/v1/records/stock/{key}/increment", {"by": by}, {"Idempotency-Key": f"i{n}"})
+        self.assertEqual(keys(self.final("stock", order="_value", _value="gt.0")), ["b", "a"])
+        self.create("shirts", {key: {"n": 1, "size": "large"} for key in "abc"}, "fields")
+        self.server.http("PATCH", "/v1/records/shirts/a", b'{"n":2}', {"Content-Type": "application/merge-patch+json"})
+        self.write("shirts", {"c": None})
+        for order in ("n", "_key.desc"):
+            self.assertEqual(keys(self.final("shirts", order=order, text="large")), ["b", "a"])
+
+    def test_expired_records_are_not_counted(self):
+        self.create("carts", {"kept": 1})
+        self.assertEqual(self.server.http("PUT", "/v1/records/carts/old?ttl=1s", {}).status, 201)
+        eventually(lambda: self.server.http("GET", "/v1/records/carts/old").status == 404, "the expiry")
+        result = self.final("carts", total="true")
+        self.assertEqual((keys(result), result["total"]), (["kept"], 1))
+
     def test_the_time_of_the_write_filters_and_sorts(self):
         self.create("times", {})
         for key in "bca":

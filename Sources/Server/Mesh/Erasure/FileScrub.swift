@@ -51,6 +51,7 @@ struct FileScrub {
             activityLog.redactKeys(in: scope.namespace) { erasures.firstStamp(of: $0) != nil }
         }
         for namespace in Set(erased.map(\.scope.namespace)).sorted() {
+            await index.cancelScans(of: namespace)
             try await IndexRebuild(of: namespace, in: index.follower).run()
         }
         guard let removal = storage.residueRemoval else { return }

@@ -20,6 +20,14 @@ public struct QueryService: Sendable {
     /// The sites that a query covers unless it names others.
     package var defaultSite: String { store.appSite }
 
+    /// Runs `body`, which gets the result of `query`, on the thread for scans if it may need one.
+    package func schedule<Value: Sendable>(
+        _ query: Query, _ body: @escaping @Sendable () throws -> Value
+    ) async throws -> Value {
+        if query.scan == nil { return try body() }
+        return try await Task(executorPreference: queryEngine.index.scanThread) { try body() }.value
+    }
+
     /// Runs a query and decodes the JSON value of each match.
     ///
     /// - Throws: `needsIndex` if a field has no index, `indexIncomplete` while one is being built,

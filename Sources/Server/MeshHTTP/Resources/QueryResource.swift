@@ -44,9 +44,12 @@ struct QueryResource: Sendable {
 
     /// A query across sites also says which of them are stale.
     private func answer(_ query: Query, _ call: Call) throws -> Answer {
-        guard query.sites == .all else { return .now(try respond(to: query, call)) }
+        if query.sites != .all, query.scan == nil { return .now(try respond(to: query, call)) }
         return .later {
-            var response: Response = try respond(to: query, call)
+            var response: Response = try await queries.schedule(query) {
+                try respond(to: query, call)
+            }
+            guard query.sites == .all else { return response }
             try response.markStale(
                 try await freshness.staleSites(of: query.namespaces, as: call.access))
             return response

@@ -45,6 +45,10 @@ final class PausedScans: Sendable {
         }
     }
 
+    func removeAll(of namespace: String) {
+        entries.withLock { $0.removeAll { $0.query.namespace == namespace } }
+    }
+
     func removeExpired() {
         let now: ContinuousClock.Instant = .now
         entries.withLock { $0.removeAll { $0.expiry < now } }
