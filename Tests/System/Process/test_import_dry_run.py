@@ -9,6 +9,7 @@ import unittest
 from harness import Mesh, Sandbox
 
 DRY_RUN = "/v1/batch/dry-run"
+EXPORTED = {"scope": "menu@all", "content_type": "application/json"}
 SCHEMA = {"type": "object", "properties": {"price": {"type": "number"}}}
 
 
@@ -150,6 +151,8 @@ class ImportDryRun(unittest.TestCase):
             (first + ndjson([{"sku": "b"} | columns(512)]), "513 fields; the limit in a fields namespace is 512"),
             (first + ndjson([{"sku": "b", "x" * 256: 1}]), "256 bytes; the limit is 255"),
             (first + ndjson([{"sku": "b", "x": nested(29)}]), "the limit is 29 levels"),
+            (first + ndjson([{"sku": "b", "x": nested(100)}]), "the limit is 29 levels"),
+            (first + ndjson([EXPORTED | {"sku": "b", "value": {"x": "x" * 66_000}}]), "the value has 66009 bytes"),
         ):
             with self.subTest(message):
                 self.assertIn(message, self.both(name, text, "--batch=1").stderr)
@@ -157,6 +160,19 @@ class ImportDryRun(unittest.TestCase):
         widest = {"sku": "b" * 512, "x" * 255: nested(28)} | columns(510)
         for text in (f"sku,x\nb,{'x' * 65_518}\n", ndjson([widest])):
             self.assertEqual(self.both(name, text).stdout, "1 records\n")
+
+    def test_a_log_skips_the_exported_entries_that_it_has(self):
+        name, rows = namespace("log"), []
+        for member, body in (("text", '"é"'), ("base64", "MQ=="), ("value", {"x": 1}), ("text", "2")):
+            rows.append(EXPORTED | {"sku": len(rows), member: body})
+            result = self.both(name, ndjson(rows))
+            self.assertEqual(result.stdout, f"{len(rows)} records\n", result.stderr)
+
+    def test_rows_that_only_share_names_with_an_export_are_stored_whole(self):
+        name = namespace()
+        row = {"sku": "a", "key": "k", "value": 1, "scope": "shop", "content_type": "menu", "deleted": True}
+        self.assertEqual(self.both(name, ndjson([row])).stderr, "")
+        self.assertEqual(server.admin("GET", f"/v1/records/{name}/a").json(), row)
 
     def test_grants_and_the_destination_are_checked(self):
         name = namespace()

@@ -4,12 +4,17 @@ import MeshCore
 
 /// One object of a JSON input.
 package struct JSONObject {
+    /// A batch nests each value in an object, an array and another object.
+    package static let depthMax: Int = StrictJSON.depthMax - 3
+    package static let tooDeep: String =
+        "the value is nested too deeply; the limit is \(depthMax) levels"
+
     package let line: Int
     package let text: [UInt8]
     /// The top-level members, with their values as JSON.
     package private(set) var members: [(name: String, value: [UInt8])] = []
 
-    init(_ text: [UInt8], line: Int) throws(TableError) {
+    package init(_ text: [UInt8], line: Int) throws(TableError) {
         self.line = line
         self.text = text
         do throws(StrictJSON.Failure) {
@@ -17,6 +22,9 @@ package struct JSONObject {
             var seen = try json.beginObject()
             while let name = try json.nextMember(&seen) { members.append((name, try json.raw())) }
         } catch {
+            guard !error.reason.hasPrefix("nested") else {
+                throw TableError(Self.tooDeep, line: line, isLimit: true)
+            }
             throw TableError("not a JSON object: byte \(error.offset): \(error.reason)", line: line)
         }
     }

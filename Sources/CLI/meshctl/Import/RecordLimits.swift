@@ -7,9 +7,6 @@ import MeshTable
 
 /// The limits of a server that a value can exceed whatever the server has stored.
 struct RecordLimits {
-    /// A batch nests each value in an object, an array and another object.
-    private static let depthMax: Int = StrictJSON.depthMax - 3
-
     /// Whether the namespace merges by fields.
     let hasFields: Bool
 
@@ -17,8 +14,7 @@ struct RecordLimits {
     func violation(by value: ImportRecord.Value) -> String? {
         switch value {
         case .count: nil
-        case .json(let json) where Self.isTooDeep(json):
-            "the value is nested too deeply; the limit is \(Self.depthMax) levels"
+        case .json(let json) where Self.isTooDeep(json): JSONObject.tooDeep
         case .exported(let members) where !hasFields && members.count <= Record.bodyBytesMax: nil
         case .json, .exported: value.body.flatMap(violation(byBody:))
         }
@@ -45,27 +41,24 @@ struct RecordLimits {
 
     private static func isTooDeep(_ json: [UInt8]) -> Bool {
         let openings: Int = json.count { $0 == UInt8(ascii: "{") || $0 == UInt8(ascii: "[") }
-        guard openings > depthMax else { return false }
-        let nested: [UInt8] = Array("[[[".utf8) + json + Array("]]]".utf8)
-        return (try? StrictJSON.check(nested)) == nil && (try? StrictJSON.check(json)) != nil
+        guard openings > JSONObject.depthMax else { return false }
+        return (try? StrictJSON.check(json, depth: JSONObject.depthMax)) == nil
+            && (try? StrictJSON.check(json)) != nil
     }
 }
 
 extension ImportRecord.Value {
-    private struct Exported: Decodable {
-        let text: String?
-        let base64: Data?
-    }
-
     /// The bytes that a server would store. Nil for a counter, or an export without them.
     var body: [UInt8]? {
         switch self {
         case .count: return nil
         case .json(let json): return json
         case .exported(let members):
-            let value: Exported? = try? JSONDecoder().decode(
-                Exported.self, from: Data("{".utf8) + members + "}".utf8)
-            return value?.text.map { Array($0.utf8) } ?? value?.base64.map { Array($0) }
+            let json: [UInt8] = [UInt8(ascii: "{")] + members + [UInt8(ascii: "}")]
+            guard let object = try? JSONObject(json, line: 0) else { return nil }
+            if let text = object.string("text") { return Array(text.utf8) }
+            guard let base64 = object.string("base64") else { return object["value"] }
+            return Data(base64Encoded: base64).map { Array($0) }
         }
     }
 }
