@@ -1,16 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Choosing one of thousands of sites by its name.
-import { get } from "./api.js";
+import { get, partial } from "./api.js";
 import { h } from "./dom.js";
 import { mayRead, me } from "./session.js";
 import { input } from "./widgets.js";
 
 /**
- * The sites of the mesh; undefined if this server or token cannot list them.
+ * The sites of the mesh; undefined if this server or token cannot list them all.
  * @returns {Promise<Site[] | undefined>}
  */
-export const knownSites = async () =>
-  me().role === "central" && mayRead("_mesh") ? (await get(["sites"], { max_age: 15 })).sites : undefined;
+export async function knownSites() {
+  if (me().role !== "central" || !mayRead("_mesh")) return undefined;
+  const { sites } = await get(["sites"], { max_age: 15 });
+  return partial.has("sites") ? undefined : sites;
+}
 
 /**
  * A text box that suggests sites.
