@@ -176,10 +176,16 @@ targets += [
 ]
 
 let consoleAssets: [String] = [
-    "index.html", "console.css", "icon.svg", "access.js", "api.js", "chart.js", "conflicts.js",
-    "connectors.js", "content.js", "data.js", "diagnosis.js", "dom.js", "events.js", "fleet.js",
-    "format.js", "issues.js", "main.js", "page.js", "record.js", "session.js", "site.js", "sql.js",
-    "summary.js", "topology.js", "values.js", "widgets.js",
+    "index.html", "icon.svg", "console.css", "editor.css", "pairing.css", "release.css",
+    "table.css", "access.js", "api.js", "audit.js", "cells.js", "chart.js", "columns.js",
+    "conflicts.js", "connectors.js", "content.js", "counter.js", "data.js", "diagnosis.js",
+    "dom.js", "draft.js", "editor.js", "events.js", "field-inputs.js", "file.js", "filters.js",
+    "fleet.js", "format.js", "grid.js", "issues.js", "json.js", "listing.js", "live.js", "main.js",
+    "merge.js", "page-link.js", "page.js", "pairing.js", "record-form.js", "record-store.js",
+    "record.js", "release.js", "session.js", "sign-in.js", "site.js", "sites.js", "sql.js",
+    "summary.js", "table-address.js", "table-notices.js", "table-source.js", "table.js",
+    "token-storage.js", "toolbar.js", "topology.js", "typed.js", "unsaved.js", "values.js",
+    "versions.js", "widgets.js",
 ]
 
 let shopPage: [String] = [
