@@ -147,7 +147,7 @@ package struct SQLStatements: Sendable {
     }
 
     /// A grant names a whole statement: `sales` does not allow `sales-by-cashier`.
-    private static func mayRun(_ name: String, _ access: Access) -> Bool {
+    static func mayRun(_ name: String, _ access: Access) -> Bool {
         let namespace = NamespacePolicy.statementNamespace
         guard case .token(let token) = access else { return access.mayRead(namespace) }
         return token.grants.contains {

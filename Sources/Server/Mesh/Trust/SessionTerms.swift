@@ -65,8 +65,14 @@ struct SessionTerms: Sendable {
         guard let grant = AppGrant(text), grant.right == .read else {
             throw MeshError(.badToken, "'\(text)' is not a read grant, such as orders:r")
         }
+        guard let parent else { return grant }
+        // A longer prefix narrows a grant of records, but names a different statement.
         let isCovered: Bool =
-            parent?.effectiveGrants.contains { $0.covers(grant.namespace, grant.prefix) } ?? true
+            if grant.namespace == NamespacePolicy.statementNamespace {
+                SQLStatements.mayRun(String(decoding: grant.prefix, as: UTF8.self), .token(parent))
+            } else {
+                parent.effectiveGrants.contains { $0.covers(grant.namespace, grant.prefix) }
+            }
         guard isCovered else { throw MeshError.denied("passing on \(text)", needs: grant.text) }
         return grant
     }
