@@ -18,6 +18,9 @@ struct Audit: Sendable {
             call.access.operatorRight != nil || call.request.headers.has(Self.header),
             !route.traits.contains(.unaudited)
         else { return nil }
+        let isDryRun: Bool =
+            route.queryNames.contains("dry_run") && call.request.parameter("dry_run") == "true"
+        if isDryRun { return nil }
         (self.activity, self.call) = (activity, call)
     }
 

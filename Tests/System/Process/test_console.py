@@ -119,6 +119,27 @@ class Console(unittest.TestCase):
         for caller in ("app", "local"):
             self.assertNotIn(b"operator_action", self.get("/v1/events", caller).body)
 
+    def test_a_dry_run_is_not_logged(self):
+        for name, query in (("planner", "dry_run=true"), ("pruner", "dry_run=false")):
+            caller = create_token(self.centre, name, ["_operator:w"])
+            self.assertEqual(self.centre.http("POST", f"/v1/content/prune/page?{query}", headers=caller).status, 200)
+        self.centre.wait_for_log("operator_action: POST /v1/content/prune/page by=token/pruner")
+        self.assertNotIn("by=token/planner", self.centre.log.read_text())
+
+    def test_an_operator_passes_on_only_the_statements_that_it_may_run(self):
+        one = create_token(self.centre, "one-statement", ["_operator:r", "_statements:r:sales"])
+        every = create_token(self.centre, "every-statement", ["_operator:r", "_statements:r"])
+        for name, statuses in (("sales", [201, 201]), ("sales-by-cashier", [403, 201]), ("", [403, 201])):
+            body = {"allow": [f"_statements:r:{name}"], "url": "http://192.0.2.1:7373"}
+            responses = [self.centre.http("POST", "/v1/pairings", body, caller) for caller in (one, every)]
+            self.assertEqual([response.status for response in responses], statuses, name)
+
+    def test_a_link_with_a_pass_never_redirects_to_itself(self):
+        secret = self.centre.http("POST", "/v1/content/pass").json()["pass"]
+        for name, location in (("mesh_pass", "/content/page/"), ("mesh%5Fpass", None)):
+            response = self.centre.http("GET", f"/content/page/?{name}={secret}")
+            self.assertEqual(response.headers.get("Location"), location)
+
     def test_history_counts_writes(self):
         def latest():
             return self.get("/v1/history").json()["samples"][-1]

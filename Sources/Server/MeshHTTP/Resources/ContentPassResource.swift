@@ -45,13 +45,15 @@ struct ContentPassResource {
     ///
     /// - Returns: nil if the query has no pass.
     func redeem(_ request: Request) throws -> Response? {
-        guard !request.query.isEmpty, let secret = request.parameter(Self.name) else { return nil }
+        let parts: [Substring] = request.query.split(separator: "&")
+        let prefix: String = "\(Self.name)="
+        guard let part = parts.first(where: { $0.hasPrefix(prefix) }) else { return nil }
+        let secret = String(part.dropFirst(prefix.count))
         guard try issuer(of: secret) != nil else {
             let reason: String = "this link has expired; open the page again from the console"
             return Response(error: Problem(.unauthorised, reason))
         }
-        let query: String = request.query.split(separator: "&")
-            .filter { !$0.hasPrefix(Self.name + "=") }.joined(separator: "&")
+        let query: String = parts.filter { !$0.hasPrefix(prefix) }.joined(separator: "&")
         let location: String = query.isEmpty ? request.path : "\(request.path)?\(query)"
         let seconds: Int64 = ContentPasses.lifetime.components.seconds
         let secure: String = configuration.tls == nil ? "" : "; Secure"
