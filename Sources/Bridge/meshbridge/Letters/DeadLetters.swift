@@ -60,7 +60,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
             // An active process of the same name has the same letters, and looks after them.
             let own: ConnectorStatus = reading.status
             let hasActiveTwin: Bool = reading.site.contains {
-                $0.name == own.name && $0.instance != own.instance
+                $0.name == own.name && $0.instance != own.instance && $0.secondary != true
                     && [.running, .retrying].contains($0.state)
                     && !$0.isStale(nowMs: WallClock.milliseconds)
             }
