@@ -146,21 +146,6 @@ extension NodeClient {
         if let optionalKey { call.headers.append(("Idempotency-Key", optionalKey)) }
         _ = try await connection.answer(call)
     }
-
-    /// Throws what the batch would throw, and writes nothing.
-    ///
-    /// - Returns: False if the server that would store it is too old to check it.
-    package func dryRun(batch json: [UInt8], optionalKey: String?) async throws -> Bool {
-        var call: Call = Call(method: "POST", path: "/v1/batch/dry-run", body: json)
-        call.headers = [("Content-Type", "application/json")]
-        if let optionalKey { call.headers.append(("Idempotency-Key", optionalKey)) }
-        do { _ = try await connection.answer(call) } catch let problem as Problem
-            where problem.code == ErrorCode.notFound.rawValue
-        {
-            return false
-        }
-        return true
-    }
 }
 
 extension Call {

@@ -27,8 +27,8 @@ package struct ReloadPlan: Sendable {
 }
 
 extension ConnectorStatus {
-    /// What a removed sink reports from now on, because its target still holds data. It is nil for a
-    /// source, and for a stopped sink that already gives a reason.
+    /// What a removed sink reports from now on, because its target still holds data. It is nil for
+    /// a source, and for a stopped sink that already gives a reason.
     package var asRemovedSink: ConnectorStatus? {
         guard direction == .sink, state != .stopped || error == nil else { return nil }
         var status: ConnectorStatus = self

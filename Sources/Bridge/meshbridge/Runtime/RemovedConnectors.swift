@@ -42,7 +42,7 @@ struct RemovedConnectors: Sendable {
 }
 
 extension MeshSession {
-    /// Stores and logs the status of a target that no sink serves, and adds the remedy to its error.
+    /// Stores and logs the status of a target that no sink serves, with the remedy in its error.
     func keepAsHolder(_ status: ConnectorStatus) async throws {
         let site: String = try await identify().site
         let command = "meshctl delete \(namespace) \(status.keys.status) --site \(site)"

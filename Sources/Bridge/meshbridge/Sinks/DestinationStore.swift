@@ -5,7 +5,7 @@ import MeshBridgeCore
 import MeshClient
 
 /// Remembers a sink's destination in the mesh. A destination that the sink leaves becomes a stopped
-/// connector, so that erasures wait for it until the sink returns or an operator deletes its status.
+/// connector, so erasures wait for it until the sink returns or an operator deletes its status.
 struct DestinationStore: Sendable {
     let destination: SinkDestination
     let mesh: MeshSession

@@ -187,7 +187,7 @@ struct BatchWriter: Sendable {
             guard isDryRun else {
                 return try await client.batch(json: body, optionalKey: idempotencyKey)
             }
-            if try await client.dryRun(batch: body, optionalKey: idempotencyKey) { return }
+            if try await BatchDryRun.check(body, optionalKey: idempotencyKey, at: client) { return }
             ServerWarnings.printOnce(
                 DryRunSupport.caveat(
                     "the partition of \(site ?? "this site") is too old for a dry run"))

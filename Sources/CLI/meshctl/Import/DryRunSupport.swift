@@ -17,7 +17,7 @@ enum DryRunSupport {
             // An older server may close the connection on a large body that it has no route for.
             guard
                 try await retryingWhileBusy({
-                    try await client.dryRun(batch: Array("{}".utf8), optionalKey: nil)
+                    try await BatchDryRun.check(Array("{}".utf8), optionalKey: nil, at: client)
                 })
             else { return "the server is too old for a dry run" }
         } catch let problem as Problem where problem.mayBeAboutOneRow {

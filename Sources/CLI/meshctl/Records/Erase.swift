@@ -111,7 +111,7 @@ struct Erase: AsyncParsableCommand {
         )
     }
 
-    /// The sink's type is unknown if its bridge uses another namespace, or the token cannot read it.
+    /// The sink's type is unknown if its bridge uses another namespace, or the token lacks access.
     private static func outcome(at sink: ErasureView.Connector, _ client: NodeClient) async
         -> String
     {

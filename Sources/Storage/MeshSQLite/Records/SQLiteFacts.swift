@@ -63,9 +63,9 @@ struct SQLiteFacts {
     private func addKeys(_ needs: Needs, _ facts: inout Facts) throws {
         facts.keys.reserveCapacity(needs.keys.count)
         let all = Array(needs.keys)
-        for start in stride(from: 0, to: all.count, by: SQLiteSnapshot.keysAtOnce) {
-            let names = all[start...].prefix(SQLiteSnapshot.keysAtOnce)
-            if try snapshot.areAbsent(names) {
+        for start in stride(from: 0, to: all.count, by: AbsenceQuery.keysAtOnce) {
+            let names = all[start...].prefix(AbsenceQuery.keysAtOnce)
+            if try AbsenceQuery(db: snapshot.db, caches: snapshot.caches).areAbsent(names) {
                 for name in names { facts.keys[name] = [] }
             } else {
                 try addVersions(of: names, &facts)

@@ -15,29 +15,6 @@ extension SQLiteSnapshot {
         ).map { ($0.held, FeedPosition(column: $0.arrival)) }
     }
 
-    /// Keys that one statement looks for.
-    static let keysAtOnce = 32
-
-    private static let findAny = """
-        SELECT 1 FROM (VALUES \(repeatElement("(?)", count: keysAtOnce).joined(separator: ",")))
-        CROSS JOIN record WHERE scope = ? AND key = column1 AND gone IS NULL LIMIT 1
-        """
-
-    /// Whether one look shows that nothing lives in any of `keysAtOnce` keys of a scope, as in an
-    /// import or among new orders. False for fewer keys, or for several scopes.
-    func areAbsent(_ names: ArraySlice<KeyName>) throws -> Bool {
-        guard names.count == Self.keysAtOnce, let scope = names.first?.scope,
-            names.allSatisfy({ $0.scope == scope })
-        else { return false }
-        guard let id = try caches.scopeID(db, scope) else { return true }
-        var isAbsent = true
-        try db.each(Self.findAny, list: names.map { .text($0.key.utf8) } + [.int(id)]) { _ in
-            isAbsent = false
-            return false
-        }
-        return isAbsent
-    }
-
     func keys(
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
     ) throws -> [[UInt8]] {

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshSQL
+internal import MeshStore
+
+/// Shows with one statement that many keys are new, as they are in an import or among orders.
+struct AbsenceQuery {
+    static let keysAtOnce: Int = 32
+
+    private static let findAny: String = """
+        SELECT 1 FROM (VALUES \(repeatElement("(?)", count: keysAtOnce).joined(separator: ",")))
+        CROSS JOIN record WHERE scope = ? AND key = column1 AND gone IS NULL LIMIT 1
+        """
+
+    let db: Database
+    let caches: SQLiteCaches
+
+    /// The result is also false for fewer than `keysAtOnce` keys, and for several scopes.
+    func areAbsent(_ names: ArraySlice<KeyName>) throws -> Bool {
+        guard names.count == Self.keysAtOnce, let scope = names.first?.scope,
+            names.allSatisfy({ $0.scope == scope })
+        else { return false }
+        guard let id = try caches.scopeID(db, scope) else { return true }
+        var isAbsent = true
+        try db.each(Self.findAny, list: names.map { .text($0.key.utf8) } + [.int(id)]) { _ in
+            isAbsent = false
+            return false
+        }
+        return isAbsent
+    }
+}
