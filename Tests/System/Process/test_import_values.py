@@ -6,6 +6,7 @@ import json
 import unittest
 
 from harness import Mesh, Sandbox
+from table_writers import Cell, Table, write
 
 STOCK = "sku,name,qty\nA1,Soup,4\nA2,Tea,5\n"
 
@@ -124,6 +125,8 @@ class Layout(unittest.TestCase):
             ('\ufeff"SKU","Name","Qty"\nA3,Jam,1\n', ["A3"], "header was skipped"),
             ("Total,,9\n,,\nPrices include VAT,,\n", [], "a note was skipped"),
             ("Subtotal,,9\nA3,Jam,1\nJam Total,,1\n,,10\n", ["A3"], "(and 2 more like it)"),
+            ("Total,,10\n\n", [], "t.csv:4: a total was skipped"),
+            ("Food Total,,9\nA3,Jam,1\n", ["A3"], "a total was skipped"),
             (",Total,12\n\nPrinted on Monday\n", [], "a total was skipped"),
         ):
             with self.subTest(rest):
@@ -137,22 +140,36 @@ class Layout(unittest.TestCase):
         self.assertIn("t.csv:3: a row of units or a dividing line was skipped (and 1 more", warnings)
 
     def test_doubtful_rows_are_kept_with_a_warning(self):
-        found, warnings = load(STOCK + "Drinks,,\nsku,title,count\nTotal,,3\n")
-        self.assertEqual(list(found), ["A1", "A2", "Drinks", "Total", "sku"])
+        found, warnings = load(STOCK + "Drinks,,\nsku,title,count\nTotal,,3\nA3,Jam,1\n")
+        self.assertEqual(list(found), ["A1", "A2", "A3", "Drinks", "Total", "sku"])
         self.assertRegex(warnings, "(?s):4: this row may be a heading.*:5: .* a header.*:6: .* a total.*--summary-rows")
 
     def test_a_product_named_total_is_data(self):
         found, warnings = load("name,sku,qty,note\nSoup,1,4,\nTea,2,5,\nTotal,3,9,\n")
         self.assertEqual((list(found), warnings), (["1", "2", "3"], ""))
 
+    def test_a_sum_by_coincidence_is_data(self):
+        self.assertIn("Colgate Total", load("sku,qty,note\nSoap,4,\nFloss,5,\nColgate Total,9,\n")[0])
+
+    def test_a_formula_in_an_unused_column_does_not_make_a_total(self):
+        rows = [[None, n, 10, None, Cell(None, formula="=2+2")] for n in (1, 2, 3)]
+        write([Table(sandbox.path / "t.xlsx", "xlsxwriter", [[None, "sku", "value", "note", "worth"], *rows])])
+        mesh.namespace(server, "stock", "counter")
+        server.ctl("import", "stock", "t.xlsx", "--key=sku")
+        self.assertEqual(len(server.admin("GET", "/v1/records/stock").json()["records"]), 3)
+
+    def test_a_subtotal_before_the_key_column_is_skipped(self):
+        self.assertEqual(list(load("group,sku,qty\nFood,A1,4\nFood,A2,5\nFood Total,,9\n")[0]), ["A1", "A2"])
+
     def test_a_flag_decides_about_totals(self):
         self.assertIn("Total", load(STOCK + "Total,,9\n", "--summary-rows=keep")[0])
-        self.assertEqual(list(load(STOCK + "Total,,3\n", "--summary-rows=skip")[0]), ["A1", "A2"])
+        self.assertEqual(list(load(STOCK + "Total,,3\nA3,Jam,1\n", "--summary-rows=skip")[0]), ["A1", "A2", "A3"])
 
     def test_refusals_name_their_cause(self):
         for content, message in (
             (STOCK + "sku,qty,name\nA3,1,Jam\n", "t.csv:4: a second header has the columns in another order"),
             (STOCK + "A3\n", "t.csv:4: expected 3 fields, found 1"),
+            (STOCK + "\nA3;Plum jam;1\n", "t.csv:5: expected 3 fields, found 1"),
             ("sku" + ";c" * 16_384 + "\n", "t.csv:1: the row has more than 16384 fields"),
         ):
             with self.subTest(message):

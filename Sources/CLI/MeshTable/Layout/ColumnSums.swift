@@ -9,16 +9,27 @@ struct ColumnSums {
 
     private var earlier: [Readings]
     private var section: [Readings]
+    private var isAlwaysFilled: [Bool]
     private(set) var rowCount = 0
 
     init(width: Int) {
         earlier = Array(repeating: .zero, count: width)
         section = earlier
+        isAlwaysFilled = Array(repeating: true, count: width)
     }
 
     mutating func add(_ row: Row) {
         rowCount += 1
-        for index in 0..<min(row.count, section.count) { section[index] += Self.value(row[index]) }
+        for index in section.indices {
+            let cell = row[index]
+            section[index] += Self.value(cell)
+            if cell.isEmpty { isAlwaysFilled[index] = false }
+        }
+    }
+
+    /// Whether the row leaves a cell empty that all earlier rows have filled.
+    func hasUnusualGap(_ row: Row) -> Bool {
+        isAlwaysFilled.indices.contains { isAlwaysFilled[$0] && row[$0].isEmpty }
     }
 
     /// Starts the rows that the next subtotal covers.

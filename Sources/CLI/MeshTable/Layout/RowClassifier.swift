@@ -11,11 +11,13 @@ package enum SummaryRows: String, CaseIterable, Sendable {
 /// Tells data from the repeated headers, totals and notes below a table's header.
 struct RowClassifier {
     enum Verdict {
-        case read(warning: String?)
+        case read(warning: String?, isTotalIfLast: Bool = false)
         case skip(warning: String?)
     }
 
-    private enum Confidence { case possible, certain }
+    private enum Confidence { case possible, certainIfLast, certain }
+
+    static let skippedTotal = skipped("a total")
 
     private static let totalLabels = [
         "total", "totals", "subtotal", "sub-total", "sub total", "grand total", "sum", "summe",
@@ -64,18 +66,22 @@ struct RowClassifier {
                 sums.endSection()
                 (hasSeenTotal, follows.total) = (true, true)
             }
-            return .skip(warning: "\(kind) was skipped; --summary-rows keep reads it as data")
+            return .skip(warning: Self.skipped(kind))
         }
         sums.add(row)
         follows = (false, false)
         guard confidence == nil else {
             return .read(
                 warning:
-                    "this row may be \(kind), but was read as data; give --summary-rows skip or keep"
-            )
+                    "this row may be \(kind), but was read as data; give --summary-rows skip or keep",
+                isTotalIfLast: confidence == .certainIfLast)
         }
         hasKeyWithSpace = hasKeyWithSpace || header.keyIndexes.contains { row[$0].contains(0x20) }
         return .read(warning: nil)
+    }
+
+    private static func skipped(_ kind: String) -> String {
+        "\(kind) was skipped; --summary-rows keep reads it as data"
     }
 
     private func repeatedHeader(_ row: Row) throws(TableError) -> Verdict? {
@@ -98,8 +104,12 @@ struct RowClassifier {
     }
 
     private func canBeRecord(_ row: Row) -> Bool {
-        row.count >= widthMin && header.keyIndexes.contains { !row[$0].isEmpty }
-            && !row.notes.contains { $0.note == .uncalculated }
+        row.count >= widthMin
+            && header.keyIndexes.contains { !row[$0].isEmpty && !Self.isUncalculated(row, at: $0) }
+    }
+
+    private static func isUncalculated(_ row: Row, at index: Int) -> Bool {
+        row.notes.contains { $0.index == index && $0.note == .uncalculated }
     }
 
     /// Matches a row that cannot be a record and holds only rules, such as `-----`, or units
@@ -118,6 +128,7 @@ struct RowClassifier {
     }
 
     /// A total is certain if its numbers add up, or if it is labelled and cannot be a record.
+    /// A label and gaps suffice in the last row, whose sums may be rounded or cover other rows.
     private func total(_ row: Row, first: Int) -> Confidence? {
         let label = row[first].prefix { $0 != UInt8(ascii: ":") }.trimmed
         let isRecord = canBeRecord(row)
@@ -132,11 +143,18 @@ struct RowClassifier {
         }
         guard isNumeric, !values.isEmpty else { return isLabelled && isRecord ? .possible : nil }
         let hasGaps = row.filledCount < header.columns.count
+        if isLabelled, values.allSatisfy({ Self.isUncalculated(row, at: $0) }) { return .certain }
         let sumCount = values.count { sums.isSum(row[$0], at: $0) }
         // A row of totals may also hold averages. One row above is too few to tell by.
         let addsUp = sumCount >= (hasGaps ? 1 : values.count) && sums.rowCount > 1
-        guard isRecord else { return isLabelled || (addsUp && first > 0) ? .certain : nil }
-        if addsUp { return isLabelled || hasGaps || hasSeenTotal ? .certain : .possible }
+        guard isRecord else {
+            let lacksKey = header.keyIndexes.allSatisfy { row[$0].isEmpty }
+            return isLabelled || (addsUp && lacksKey && (hasLabel || first > 0)) ? .certain : nil
+        }
+        if addsUp {
+            return isLabelled || hasSeenTotal || sums.hasUnusualGap(row) ? .certain : .possible
+        }
+        if isLabelled, hasGaps { return .certainIfLast }
         return isLabelled || hasGaps ? .possible : nil
     }
 
@@ -145,6 +163,11 @@ struct RowClassifier {
         guard header.columns.count > 1 else { return nil }
         let isPhrase = text.contains(0x20)
         guard canBeRecord(row) else {
+            // A row that was written with another separator also arrives as one cell.
+            let mayBeRow = ",;\t|".utf8.contains { separator in
+                text.count { $0 == separator } >= header.columns.count - 1
+            }
+            if mayBeRow, row.count < widthMin { return nil }
             return isPhrase && (follows.blank || follows.total) ? .certain : nil
         }
         if isPhrase, !hasKeyWithSpace { return follows.total ? .certain : .possible }

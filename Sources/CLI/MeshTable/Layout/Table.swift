@@ -35,6 +35,8 @@ package struct Table {
 
 /// The data rows of a table, without titles, blank rows, repeated headers, totals and notes.
 package final class DataRows {
+    private typealias Reading = (warning: String?, isTotalIfLast: Bool)
+
     private let reader: any RowReader
     private let header: Header
     private let isSheet: Bool
@@ -42,6 +44,8 @@ package final class DataRows {
     private let named: Set<Int>
     private var classifier: RowClassifier
     private var review: CellReview
+    /// The result of reading beyond a row that may be a total.
+    private var lookahead: Result<(Row, Reading), any Error>?
 
     fileprivate init(
         _ reader: any RowReader, of table: Table, summaries: SummaryRows, review: CellReview,
@@ -57,20 +61,44 @@ package final class DataRows {
 
     /// Replaces `row` with the next one. Returns false at the end.
     package func read(into row: inout Row) throws -> Bool {
+        while let reading = try readUnskipped(into: &row) {
+            if reading.isTotalIfLast, isAtEnd() {
+                warnings.add(RowClassifier.skippedTotal, line: row.line)
+                break
+            }
+            try checkShape(of: row)
+            try review.check(row)
+            if let warning = reading.warning { warnings.add(warning, line: row.line) }
+            return true
+        }
+        review.finish(reader.columnNotes)
+        return false
+    }
+
+    private func isAtEnd() -> Bool {
+        var next = Row()
+        do {
+            if let reading = try readUnskipped(into: &next) {
+                lookahead = .success((next, reading))
+            }
+        } catch { lookahead = .failure(error) }
+        return lookahead == nil
+    }
+
+    private func readUnskipped(into row: inout Row) throws -> Reading? {
+        if let (next, reading) = try lookahead.take()?.get() {
+            row = next
+            return reading
+        }
         while try reader.read(into: &row) {
             guard row.line > header.row.line else { continue }
             switch try classifier.classify(row) {
             case .skip(let warning):
                 if let warning { warnings.add(warning, line: row.line) }
-            case .read(let warning):
-                try checkShape(of: row)
-                try review.check(row)
-                if let warning { warnings.add(warning, line: row.line) }
-                return true
+            case .read(let warning, let isTotalIfLast): return (warning, isTotalIfLast)
             }
         }
-        review.finish(reader.columnNotes)
-        return false
+        return nil
     }
 
     private func checkShape(of row: Row) throws(TableError) {
