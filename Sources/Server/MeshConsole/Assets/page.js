@@ -109,9 +109,11 @@ export class Page {
    */
   poll(seconds, load) {
     let [timer, round] = [0, 0];
+    let isDue = false;
     const run = async () => {
       clearTimeout(timer);
-      if (document.hidden || this.hasEnded) return;
+      isDue = document.hidden;
+      if (isDue || this.hasEnded) return;
       const mine = ++round;
       const result = await load().then(
         (data) => ({ data, error: undefined }),
@@ -129,7 +131,7 @@ export class Page {
     /** @type {Polled<T>} */
     const polled = { refresh: run };
     this.#polls.push(polled);
-    this.whileVisible(() => (seconds || !polled.data) && run());
+    this.whileVisible(() => (seconds || isDue || !polled.data) && run());
     return polled;
   }
 }
