@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The fleet view of a partitioned centre."""
+"""The console of a partitioned centre."""
 
 import time
 
@@ -9,7 +9,7 @@ from partitions.fleet import Fleet
 
 
 class Partitions(ConsoleTest):
-    def test_the_fleet_view_covers_all_partitions_or_says_what_it_lacks(self):
+    def test_the_console_covers_all_partitions_or_says_what_it_lacks(self):
         fleet = Fleet(self.enterContext(Sandbox()))
         hq = fleet.centres["hq"]
         fleet.mesh.namespace(hq, "meshbridge", "register", "site")
@@ -35,7 +35,19 @@ class Partitions(ConsoleTest):
         self.type("partition", "p2")
         self.click("Run")
         self.see("stopped", "Only partition p2", within="[aria-label=Result]")
+        self.visit("#/record/meshbridge?key=status/till/orders&site=s1")
+        self.type("field:state", "running")
+        self.click("Save")
+        self.confirm("Save")
+        stored = fleet.centres["p2"].http("GET", "/v1/records/meshbridge/status/till/orders?site=s1")
+        self.assertEqual(stored.json(), {**status, "state": "running"})
+        self.visit("#/conflicts")
+        self.see("No conflicts.", "partial")
         self.visit("#/fleet")
         fleet.centres["p2"].stop()
         self.see("This response is partial: partition p2 (8000-ffff) is unavailable")
         self.look("fleet-partial")
+        self.visit("#/record/meshbridge?site=s1")
+        self.type("key", "new")
+        self.click("Save")
+        self.see("p2", within=".attempt")
