@@ -4,6 +4,7 @@
 import base64
 import json
 import random
+import time
 from datetime import datetime
 from urllib.parse import quote
 
@@ -61,6 +62,16 @@ class RecordTest(ConsoleTest):
     def pick(self, text):
         self.find(f"//fieldset/label[contains(., '{text}')]/input").click()
 
+    def lose_response(self, button):
+        """Confirm a write that the server applies, but whose response never arrives."""
+        self.browser.execute_script(
+            """const real = fetch;
+            window.fetch = (url, options) => real(url, options).then((response) =>
+                options.method !== "GET" && url.includes("/records/") ? Promise.reject((fetch = real)) : response)"""
+        )
+        self.click(button, within="//dialog[@open]")
+        self.see("may have been made", within=DIALOG)
+
 
 class Editor(RecordTest):
     def put(self, path, text):
@@ -106,6 +117,24 @@ class Editor(RecordTest):
         self.look("editor-confirm")
         self.confirm("Save")
         self.assertEqual(self.value(f"menu/{key}?site=leeds"), stored.replace("4.20", "4.50"))
+
+    def test_a_shop_edits_without_the_centre(self):
+        self.centre.stop()
+        self.addCleanup(self.centre.start)
+        self.shop.start()
+        self.addCleanup(self.shop.stop)
+        self.open(self.shop, token(self.shop, "manager", ["menu:w"]))
+        self.visit("/record/menu")
+        self.type("key", "bun")
+        self.type("field:price", "-1")
+        self.refuse("Price is -1")
+        self.type("field:price", "1")
+        self.save("Create “bun” at leeds?")
+        self.see("Current value")
+        self.type("field:price", "2", Keys.ENTER)
+        self.lose_response("Save")
+        self.confirm("Save")
+        self.assertEqual(self.shop.http("GET", "/v1/records/menu/bun").json()["price"], 2)
 
     def test_add_remove_and_retype_fields(self):
         self.put("notes/shape", '{"old":1,"code":7,"open":true,"cr":"a\\r\\nb"}')
@@ -327,19 +356,46 @@ class Editor(RecordTest):
 
     def test_an_increment_whose_response_is_lost_counts_once(self):
         self.visit("/record/stock")
-        self.browser.execute_script(
-            "const real = fetch; window.fetch = (url, options) => real(url, options).then((response) =>"
-            " url.includes('/increment') ? Promise.reject((window.fetch = real)) : response)"
-        )
         self.type("key", "hat")
         self.type("by", "5", Keys.ENTER)
-        self.click("Add", within="//dialog[@open]")
-        self.see("may have been made", within=DIALOG)
+        self.lose_response("Add")
         self.confirm("Cancel")
         self.click("Apply")
         self.see("counts only once", within=DIALOG)
         self.confirm("Add")
         self.assertEqual(self.get("stock/hat").json(), {"value": 5})
+
+    def test_another_token_cannot_repeat_an_increment(self):
+        self.visit("/record/stock")
+        self.type("key", "cap")
+        self.type("by", "5", Keys.ENTER)
+        self.lose_response("Add")
+        self.visit(f"token={token(self.centre, 'relief', ['stock:w'])}")
+        self.see("relief", within=".who")
+        self.show("stock", "cap")
+        self.type("by", "5", Keys.ENTER)
+        self.see("from 5 to 10", within=DIALOG)
+
+    def test_a_new_entry_whose_response_is_lost_needs_no_other_key(self):
+        self.visit("/record/orders")
+        self.type("key", "lost", Keys.ENTER)
+        self.lose_response("Save")
+        self.confirm("Cancel")
+        self.save()
+        self.see("A log entry cannot be changed", within=".about")
+
+    def test_a_write_that_ends_in_a_hidden_tab_is_shown(self):
+        hide = (
+            "Object.defineProperty(document, 'hidden', {value: arguments[0], configurable: true});"
+            "document.dispatchEvent(new Event('visibilitychange'))"
+        )
+        self.centre.http("POST", "/v1/records/stock/sock/increment", {"by": 1}, {"Idempotency-Key": "sock"})
+        self.show("stock", "sock")
+        self.type("by", "5", Keys.ENTER)
+        self.browser.execute_script(hide, True)
+        self.confirm("Add")
+        self.browser.execute_script(hide, False)
+        self.see("6", within=".total")
 
     def test_file(self):
         content = b"<h1>Returns</h1>" * 6400
@@ -371,16 +427,20 @@ class Conflicts(RecordTest):
     def setUpClass(cls):
         super().setUpClass()
         cls.write_versions(cls.centre, 450, "A1")
+        cls.centre.http("PUT", "/v1/records/notes/offer", [1, 450])
         cls.centre.stop()
         cls.shop.start()
         cls.write_versions(cls.shop, 480, "B7")
+        cls.shop.http("PUT", "/v1/records/notes/offer?ttl=5h", [1, 480])
+        cls.shop.ctl("patch", "products", "leek", '{"id":1}')
         cls.shop.http("DELETE", "/v1/records/notes/gone")
         cls.centre.start(f"--mesh-seeds={cls.shop.address}")
-        eventually(lambda: len(cls.centre.http("GET", "/v1/conflicts").json()["conflicts"]) == 7, "the conflicts")
+        eventually(lambda: len(cls.centre.http("GET", "/v1/conflicts").json()["conflicts"]) == 10, "the conflicts")
 
     @classmethod
     def write_versions(cls, server, cents, shelf):
-        for path in ("notes/desktop", "notes/phone", "notes/gone", "notes/hold?ttl=5h", "products/leek", "orders/17"):
+        notes = ("desktop", "phone", "gone", "neither", "hold?ttl=5h", "lost?ttl=5h")
+        for path in (*(f"notes/{key}" for key in notes), "products/leek", "orders/17"):
             server.http("PUT", f"/v1/records/{path}", (cls.SOUP % (cents, shelf)).encode(), JSON)
         server.http("PUT", "/v1/files/notes/photo", bytes(cents), {"Content-Type": "image/png"})
 
@@ -404,6 +464,9 @@ class Conflicts(RecordTest):
         self.see("Current value")
         path = f"/v1/records/notes/{self.screen}"
         eventually(lambda: self.shop.http("GET", path).body.decode() == self.SOUP % (450, "B7"), "the shop to agree")
+        self.visit("/conflicts")
+        self.see("nothing to resolve")
+        self.assertNotIn(self.screen, self.text("main"))
 
     def test_keep_a_whole_version_and_its_expiry(self):
         before = self.deadline("notes/hold")
@@ -413,9 +476,35 @@ class Conflicts(RecordTest):
         self.assertEqual(self.value("notes/hold"), self.SOUP % (450, "A1"))
         self.assertAlmostEqual(self.deadline("notes/hold"), before, delta=10)
 
+    def test_a_permanent_version_stays_permanent(self):
+        self.show("notes", "offer")
+        self.pick("hq/centre")
+        self.assertEqual([mark.text.strip() for mark in self.browser.find_elements("tag name", "mark")], ["480", "450"])
+        self.resolve("notes/offer")
+        self.assertNotIn("Mesh-Expires", self.get("notes/offer").headers)
+
+    def test_a_resolution_whose_response_is_lost_is_recognised(self):
+        self.show("notes", "lost")
+        self.click("Resolve")
+        self.lose_response("Resolve")
+        time.sleep(1)  # The second attempt has a shorter ttl.
+        self.confirm("Resolve")
+        self.see("Current value")
+        self.assertNotIn("Nothing was done", self.text())
+
+    def test_neither_version_is_right(self):
+        self.show("notes", "neither")
+        self.click("Edit instead")
+        self.type("field:cents", "500", Keys.ENTER)
+        self.see("discards its other versions", within=DIALOG)
+        self.confirm("Save")
+        self.assertEqual(self.value("notes/neither"), self.SOUP % (500, "B7"))
+        self.assertEqual(self.get("notes/neither").headers["Mesh-Siblings"], "0")
+
     def test_fields(self):
         self.show("products", "leek")
         self.pick("A1")
+        self.pick(BIG)
         self.look("conflict-fields")
         self.resolve("products/leek")
         self.assertEqual(self.get("products/leek").json(), json.loads(self.SOUP % (480, "A1")))

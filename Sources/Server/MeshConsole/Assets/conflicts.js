@@ -94,7 +94,7 @@ export function conflictsView(page) {
 }
 
 /** @param {import("./record.js").OpenRecord} record @returns {() => Child} */
-export function resolver({ address, policy, versions, readOnly, origin, page, show, outdated }) {
+export function resolver({ address, policy, versions, readOnly, origin, page, show, outdated, editInstead }) {
   const rows = siblingRows(versions);
   const [current, { etag }] = [live(versions[0]), versions[0]];
   const expires = versions.find(live)?.expires;
@@ -103,11 +103,11 @@ export function resolver({ address, policy, versions, readOnly, origin, page, sh
 
   /** @param {import("./merge.js").Value | undefined} value */
   async function keep(value) {
-    /** @returns {import("./record-store.js").Write} */
-    const write = () => (value ? { op: "put", value, etag, ttl: expiry.ttl(expires) } : { op: "delete", etag });
+    /** @type {import("./record-store.js").Write} */
+    const write = value ? { op: "put", value, etag, ...expiry.lifetime(expires) } : { op: "delete", etag };
     try {
       // A batch cannot hold the head of a file.
-      if (value && !isFile(value)) await validate(address, write());
+      if (value && !isFile(value)) await validate(address, write);
     } catch (error) {
       if (isOutdated(error)) return outdated();
       throw error;
@@ -158,5 +158,6 @@ export function resolver({ address, policy, versions, readOnly, origin, page, sh
         !readOnly &&
           h("div.actions", null, h("button.primary", null, "Resolve"), offersWhole && versions.map(keepWhole)),
       ),
+      !readOnly && !isFile(versions[0]) && button("Edit instead", editInstead),
     );
 }

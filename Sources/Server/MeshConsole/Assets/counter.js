@@ -61,7 +61,7 @@ export function counter(record) {
             ),
           ],
       warning,
-      write: () => write,
+      write,
       done: () => record.show(address),
       outdated: record.outdated,
     });

@@ -44,7 +44,7 @@ export class Edit {
 
   /** @param {Value} value @returns {import("./record-store.js").Write} */
   put(value) {
-    return { op: "put", value, etag: this.base?.etag, ttl: this.expiry.ttl(this.base?.expires) };
+    return { op: "put", value, etag: this.base?.etag, ...this.expiry.lifetime(this.base?.expires) };
   }
 
   /**
@@ -101,7 +101,7 @@ export function editor(record, edit) {
         !!base?.siblings && !patch && caution("This record also has a conflict. Saving discards its other versions."),
       ],
       warning,
-      write: () => patch ?? edit.put(value),
+      write: patch ?? edit.put(value),
       done,
       outdated,
     });

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the forms of a record share: its key and site, its expiry, errors, and the confirmation.
 /* global document, requestAnimationFrame, HTMLElement, HTMLTextAreaElement */
-import { ApiError, now } from "./api.js";
+import { ApiError } from "./api.js";
 import { h } from "./dom.js";
 import { sentence, time } from "./format.js";
 import { JsonError } from "./json.js";
@@ -84,12 +84,9 @@ export class Expiry {
   }
 
   /** @param {string | undefined} expires */
-  ttl(expires) {
-    if (this.choice !== "keep") return this.choice === "never" ? undefined : this.choice;
-    if (!expires) return undefined;
-    const seconds = Math.ceil((Date.parse(expires) - now()) / 1000);
-    if (seconds > 0) return `${seconds}s`;
-    throw new InputError("This record is due to expire. Choose a new time under Expires.");
+  lifetime(expires) {
+    if (this.choice === "keep") return { expires };
+    return this.choice === "never" ? {} : { ttl: this.choice };
   }
 
   /** @param {string | undefined} expires */
@@ -165,7 +162,7 @@ export function focusSoon(selector, caret) {
  * @param {string} step.action
  * @param {Child} [step.body]
  * @param {string} [step.warning] from `validate`
- * @param {() => import("./record-store.js").Write} step.write runs on confirmation, because a `ttl` counts from then
+ * @param {import("./record-store.js").Write} step.write
  * @param {() => unknown} step.done
  * @param {() => unknown} step.outdated runs instead of `done` if the record has changed meanwhile
  */
@@ -187,10 +184,9 @@ export function confirmWrite(address, policy, { title, action, body, warning, wr
   };
   confirmChange(question, async () => {
     try {
-      const change = write();
-      const isAcknowledged = await send(address, change);
+      const isAcknowledged = await send(address, write);
       await done();
-      const verb = change.op === "delete" ? "Deleted" : "Saved";
+      const verb = write.op === "delete" ? "Deleted" : "Saved";
       return isAcknowledged ? `${verb}.` : `${verb} on this server. Other servers have not confirmed it yet.`;
     } catch (error) {
       if (!isOutdated(error)) throw displayable(error);

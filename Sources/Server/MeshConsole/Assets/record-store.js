@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The requests that read, validate and write one record.
-import { ApiError, get, request } from "./api.js";
-import { mayRead } from "./session.js";
+import { ApiError, get, now, request } from "./api.js";
+import { mayRead, me } from "./session.js";
+import { InputError } from "./typed.js";
 import { bodyOf, randomId, toBase64 } from "./values.js";
 
 /** @typedef {{namespace: string, key: string, site?: string}} Address */
@@ -11,6 +12,7 @@ import { bodyOf, randomId, toBase64 } from "./values.js";
  * @property {import("./merge.js").Value} [value]
  * @property {string} [etag] the state that it replaces; a put without one creates the key
  * @property {string} [ttl]
+ * @property {string} [expires] a deadline to keep, instead of a `ttl`
  * @property {number} [by]
  * @property {0} [floor]
  */
@@ -54,12 +56,24 @@ export async function readAuthors(site) {
   return new Map(list?.peers.map((peer) => [peer.id, `${peer.site}/${peer.node}`]));
 }
 
+/** @param {Write} write */
+function ttlOf({ ttl, expires }) {
+  if (!expires) return ttl;
+  const seconds = Math.ceil((Date.parse(expires) - now()) / 1000);
+  if (seconds > 0) return `${seconds}s`;
+  throw new InputError("This record is due to expire. Choose a new time under Expires.");
+}
+
 /**
  * Has the server check a put or an increment without applying it, and returns its warning, if any.
  * It leaves out a floor, because only the real write can fetch rights from other servers.
  * @param {Address} address @param {Write} write
  */
-export async function validate({ namespace, key, site }, { op, value, etag, ttl, by }) {
+export async function validate(address, write) {
+  // A retry has been checked, and its own first attempt would now fail its condition.
+  if (isRetry(address, write)) return undefined;
+  const { namespace, key, site } = address;
+  const { op, value, etag, by } = write;
   const put = value && {
     base64: toBase64(bodyOf(value)),
     content_type: value.content_type,
@@ -68,7 +82,7 @@ export async function validate({ namespace, key, site }, { op, value, etag, ttl,
   };
   try {
     const response = await request("POST", ["batch", "dry-run"], {
-      body: JSON.stringify({ namespace, site, writes: [{ op, key, ttl, by, ...put }] }),
+      body: JSON.stringify({ namespace, site, writes: [{ op, key, ttl: ttlOf(write), by, ...put }] }),
       headers: { "Content-Type": "application/json", "Idempotency-Key": randomId() },
     });
     return response.headers.get("Mesh-Warning") ?? undefined;
@@ -88,17 +102,24 @@ export async function validate({ namespace, key, site }, { op, value, etag, ttl,
  */
 let uncertain;
 
+/**
+ * The server recognises an idempotency key only from the token that first sent it.
+ * @param {Address} address @param {Write} write
+ */
+const contentOf = (address, write) => JSON.stringify([me().token?.name, address, write]);
+
 /** @param {Address} address @param {Write} write */
-export const isRetry = (address, write) => uncertain?.content === JSON.stringify([address, write]);
+export const isRetry = (address, write) => uncertain?.content === contentOf(address, write);
 
 /**
- * Returns whether the write has as many copies as its namespace asks for.
+ * Returns whether the write is known to have as many copies as its namespace asks for.
  * @param {Address} address @param {Write} write
  */
 export async function send(address, write) {
-  const { op, value, etag, ttl, by, floor } = write;
+  const { op, value, etag, by, floor } = write;
+  const ttl = ttlOf(write);
   const earlier = isRetry(address, write) ? uncertain : undefined;
-  uncertain = earlier ?? { content: JSON.stringify([address, write]), id: randomId() };
+  uncertain = earlier ?? { content: contentOf(address, write), id: randomId() };
   const path = ["records", address.namespace, address.key];
   // The server must respond before `request` gives up.
   const query = { site: address.site, ttl, wait: "5s" };
@@ -122,7 +143,12 @@ export async function send(address, write) {
     uncertain = undefined;
     return response.status !== 202;
   } catch (error) {
-    const { status } = ApiError.from(error);
+    const { status, code } = ApiError.from(error);
+    // Attempts differ only in the time that remains, so the server has applied an earlier one.
+    if (earlier && code === "idempotency_mismatch") {
+      uncertain = undefined;
+      return false;
+    }
     const isDecided = earlier ? [409, 412].includes(status) : status >= 400 && status < 500;
     if (isDecided) uncertain = undefined;
     throw error;

@@ -27,6 +27,7 @@ import { badge, button, card, empty, facts, heading, loaded } from "./widgets.js
  * @property {(address: Address) => unknown} show displays a record after a write
  * @property {() => unknown} outdated reloads, and says that a write was refused because the record had changed
  * @property {(version: Version) => void} remove
+ * @property {() => void} editInstead replaces the choice between conflicting versions with the editor
  */
 /** @typedef {Stored & Actions} OpenRecord */
 
@@ -116,7 +117,7 @@ function viewer(record, version) {
 }
 
 /** @param {OpenRecord} record @returns {() => Child} */
-function formFor(record) {
+function formFor(record, offersChoice = true) {
   const { address, policy, versions, isNew, readOnly, page } = record;
   const unsaved = unsavedAt(page.address);
   if (unsaved instanceof Edit && !readOnly) return editor(record, unsaved);
@@ -127,7 +128,7 @@ function formFor(record) {
     return () => empty(`There is no such record ${audienceOf(address, policy)}.`, cause || usual);
   }
   if (policy.merge === "counter") return counter(record);
-  if (versions.length > 1 && policy.merge !== "log") return resolver(record);
+  if (offersChoice && versions.length > 1 && policy.merge !== "log") return resolver(record);
   if (readOnly || isFile(versions[0])) {
     const viewers = versions.map((version) => viewer(record, version));
     return () => [
@@ -155,17 +156,22 @@ export function recordView(page) {
     return stored.refresh();
   }
 
-  /** @param {Namespace} policy @returns {Actions} */
-  const actions = (policy) => ({
+  /** @param {Stored} data @returns {OpenRecord} */
+  const withActions = (data) => ({
+    ...data,
     page,
+    editInstead() {
+      form = { data, draw: formFor(withActions(data), false) };
+      page.update();
+    },
     show: (saved) => (key ? reload() : page.replace(link(page.path, { key: saved.key, site: saved.site }))),
     outdated: () => reload(true),
     remove: (version) =>
-      confirmWrite(address, policy, {
+      confirmWrite(address, data.policy, {
         title: `Delete “${key}”`,
         action: "Delete",
         body: showValue(version),
-        write: () => ({ op: "delete", etag: version.etag }),
+        write: { op: "delete", etag: version.etag },
         done() {
           if (!page.hasEnded) discard();
           page.replace(tableLink(namespace, site));
@@ -182,7 +188,7 @@ export function recordView(page) {
 
   /** @param {Stored} data */
   function details(data) {
-    if (form?.data !== data) form = { data, draw: formFor({ ...data, ...actions(data.policy) }) };
+    if (form?.data !== data) form = { data, draw: formFor(withActions(data)) };
     return [
       summary(data),
       wasRefused && caution("Nothing was done, because someone else has just changed this record. Check it again."),
