@@ -57,7 +57,7 @@ class Table(ConsoleTest):
         super().setUpClass()
         centre = cls.centre = cls.mesh.join("centre")
         centre.start()
-        for name in ("menu", "products", "notes", "unused", "visits"):
+        for name in ("menu", "products", "notes", "unused", "visits", "queue", "odd"):
             cls.mesh.namespace(centre, name, "register")
         cls.mesh.namespace(centre, "stock", "counter")
         for name in ("returns", "orders"):
@@ -242,6 +242,63 @@ class Table(ConsoleTest):
         self.visit("/data/visits")
         self.filter("at", "is on", "2026-03-29")
         self.expect("bc")
+
+    def test_odd_names_and_mixed_types(self):
+        names = ["__proto__", "site", "a.desc", "b[]"]
+        due = {"a": "2026-03-28", "b": "2026-03-30", "c": "", "d": "unknown"}
+        values = {key: {"due": due[key]} | dict.fromkeys(names, -n) for n, key in enumerate(due)}
+        write(self.centre, "odd", values)
+        for name in names:
+            path = quote(f'"{name}"')
+            self.visit(f"/data/odd?sort={path}&where={path}&is=lt&value=0&as=number")
+            self.see(f"{name} is less than 0")
+            self.expect("dcb")
+        for condition, keys in {"until": "a", "from": "b"}.items():
+            self.visit(f"/data/odd?where=due&is={condition}&value=2026-03-29&as=date")
+            self.expect(keys)
+
+    def test_a_count_that_a_page_contradicts_is_repeated(self):
+        write(self.centre, "queue", dict.fromkeys(soups(range(3)), 1))
+        self.visit("/data/queue")
+        self.see("3 records")
+        write(self.centre, "queue", dict.fromkeys(soups(range(3, 53)), 1))
+        self.type("words", Keys.ENTER)
+        self.see("1–50 of 53 records")
+        for key in soups([0, 52]):
+            self.centre.http("DELETE", f"/v1/records/queue/{key}")
+        self.click("Next page")
+        self.see("2 of 51 records")
+
+    def test_a_slow_response_shows_no_rows_of_another_search(self):
+        self.visit("/data/products")
+        self.expect("abcd")
+        self.browser.execute_script("""const send = fetch, held = new Promise((go) => (window.release = go));
+            window.fetch = (url, options) => send(url, options).finally(() => url.includes("text=soup") && held)""")
+        self.type("words", "soup", Keys.ENTER)
+        self.click("Stop")
+        self.browser.execute_script("release()")
+        self.see("Stopped after 0 records")
+        self.assertEqual(self.texts(".records .key"), [])
+        self.click("Search again")
+        self.expect("ad")
+
+    def test_a_token_for_some_prefixes(self):
+        self.open(self.centre, token(self.centre, "some", ["orders:r:order/2", "menu:r:salad/", "menu:r:soup/11"]))
+        self.visit("/data/orders?site=leeds")
+        self.see("leeds has no records whose keys start with order/2.")
+        self.click("Show all sites")
+        self.see("10 records", "Keys in order/2")
+        self.visit("/data/menu")
+        self.see("menu has no records whose keys start with salad/.")
+        self.choose("prefix", "Keys in soup/11")
+        self.expect(soups(range(110, 120)))
+        self.visit("/data/menu?prefix=soup/11x")
+        self.see("No records match.", "only for keys that start with salad/ or soup/11.")
+        self.open(self.leeds, token(self.leeds, "till", ["orders:r:order/3"]))
+        self.visit("/data/orders?site=york")
+        self.see("These records belong to another site.")
+        self.click("Show leeds")
+        self.expect(orders(range(300, 305)))
 
     def test_typed_numbers(self):
         valid = {"4,50": "4.50", " −,5": "-0.5", "1.234,5": "1234.5", "1,234.5": "1234.5", "1 234": "1234"}

@@ -42,14 +42,17 @@ const pattern = (label, operator) => ({
 
 const PRESENCE = { missing: fixed("is not set", "is.null"), present: fixed("is set", "not.is.null") };
 
-/** @param {(midnight: Date) => string} operand @returns {Conditions} */
-function calendar(operand) {
+/** Blank text sorts before every date, and words after it. */
+const IS_DATE = "like.____-__-__*";
+
+/** @param {(midnight: Date) => string} operand @param {string[]} guards added to open ranges @returns {Conditions} */
+function calendar(operand, ...guards) {
   const from = (/** @type {Date} */ day, offset = 0) => `gte.${operand(midnight(day, offset))}`;
   const until = (/** @type {Date} */ day, offset = 0) => `lt.${operand(midnight(day, offset + 1))}`;
   return {
     on: { label: "is on", input: "date", tests: (value) => [from(parseDay(value)), until(parseDay(value))] },
-    from: { label: "is on or after", input: "date", tests: (value) => [from(parseDay(value))] },
-    until: { label: "is on or before", input: "date", tests: (value) => [until(parseDay(value))] },
+    from: { label: "is on or after", input: "date", tests: (value) => [from(parseDay(value)), ...guards] },
+    until: { label: "is on or before", input: "date", tests: (value) => [until(parseDay(value)), ...guards] },
     today: { label: "is today", tests: (_, today) => [from(today), until(today)] },
     yesterday: { label: "is yesterday", tests: (_, today) => [from(today, -1), until(today, -1)] },
     week: { label: "is in the last 7 days", tests: (_, today) => [from(today, -6), until(today)] },
@@ -73,8 +76,8 @@ export const CONDITIONS = {
   },
   number: { ...comparisons({ ...EQUALITY, ...RANGES }, parseNumber), ...PRESENCE },
   boolean: { yes: fixed("is Yes", "is.true"), no: fixed("is No", "is.false"), ...PRESENCE },
-  date: calendar((day) => quote(dayText(day))),
-  utc: calendar((day) => quote(day.toISOString().slice(0, 19))),
+  date: calendar((day) => quote(dayText(day)), IS_DATE),
+  utc: calendar((day) => quote(day.toISOString().slice(0, 19)), IS_DATE),
   ms: calendar((day) => String(day.getTime())),
   any: comparisons({ ...EQUALITY, ...RANGES, ilike: "matches" }, String),
 };

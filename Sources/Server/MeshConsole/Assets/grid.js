@@ -6,7 +6,7 @@ import { KEY, WRITTEN } from "./columns.js";
 import { recordLink } from "./data.js";
 import { h } from "./dom.js";
 import { count, number } from "./format.js";
-import { PAGE_SIZE } from "./listing.js";
+import { PAGE_SIZE, fitsTotal } from "./listing.js";
 import { isFiltered } from "./table-address.js";
 import { button } from "./widgets.js";
 
@@ -72,8 +72,10 @@ export function tally(listing, state, restart) {
   const [before, shown] = [(state.page - 1) * PAGE_SIZE, result.records.length];
   if (shown === 0) return [];
   const isPart = state.page > 1 || result.page || state.at;
-  const range = state.page === 1 && state.at ? number(shown) : `${number(before + 1)}–${number(before + shown)}`;
-  const all = count(Math.max(total?.value ?? 0, before + shown), isFiltered(state) ? "matching record" : "record");
+  const isAdrift = (state.page === 1 && state.at) || (total?.isExact && !fitsTotal(result, state.page, total.value));
+  const range = isAdrift ? number(shown) : `${number(before + 1)}–${number(before + shown)}`;
+  const known = total?.isExact ? total.value : Math.max(total?.value ?? 0, before + shown);
+  const all = count(known, isFiltered(state) ? "matching record" : "record");
   return [
     `${isPart ? `${range} of ` : ""}${total?.isExact ? "" : "at least "}${all}${state.after ? ` after ${state.after}` : ""}`,
     !total?.isExact && (task ? stop : button("Count all", () => listing.count(Infinity), "inline")),

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the pages and the count of one query. The server scans in slices, so results improve while they are shown.
+/* global performance */
 import { ApiError, request, text } from "./api.js";
 import { parseExact } from "./values.js";
 
@@ -7,6 +8,8 @@ export const PAGE_SIZE = 50;
 /** Counting reads every record, so it goes beyond this many slices only on request. */
 const COUNT_SLICES = 8;
 const CURSORS_MAX = 1000;
+/** A slice occupies the server for up to a quarter of this time. */
+const REST_MS_PER_SLICE = 1000;
 
 /**
  * @typedef {{total: number, sites?: {site: string, state: string, seconds?: number}[]}} Stale
@@ -29,14 +32,23 @@ const readSlice = async (namespace, query) =>
 
 /**
  * Some of the first records. It returns none only if there are none, however many deleted keys come first.
- * @param {string} namespace @param {import("./api.js").Query} scope
+ * @param {string} namespace @param {import("./api.js").Query} scope @param {() => boolean} isWanted
  */
-export async function readSample(namespace, scope) {
+export async function readSample(namespace, scope, isWanted) {
   let slice = await readSlice(namespace, scope);
-  while (slice.records.length === 0 && slice.scan?.resume) {
+  while (slice.records.length === 0 && slice.scan?.resume && isWanted()) {
     slice = await readSlice(namespace, { ...scope, scan: slice.scan.resume });
   }
   return slice.records;
+}
+
+/**
+ * Whether a page's position agrees with a count. Writes between the two requests can make them differ.
+ * @param {Slice} slice @param {number} number of the page @param {number} total
+ */
+export function fitsTotal({ records, page }, number, total) {
+  const last = (number - 1) * PAGE_SIZE + records.length;
+  return page ? last < total : last === total;
 }
 
 export class Listing {
@@ -56,12 +68,19 @@ export class Listing {
    * @type {{kind: "read" | "count"} | undefined}
    */
   task;
+  /** The provisional slices since the last read began, and when the latest arrived. */
+  #effort = { slices: 0, at: 0 };
 
   /** @param {string} namespace @param {import("./api.js").Query} query @param {() => void} update */
   constructor(namespace, query, update) {
     this.namespace = namespace;
     this.query = query;
     this.update = update;
+  }
+
+  /** Whether an automatic refresh must wait. It rests after a long scan, because a server runs one at a time. */
+  get isBusy() {
+    return !!this.task || performance.now() < this.#effort.at + this.#effort.slices * REST_MS_PER_SLICE;
   }
 
   stop() {
@@ -74,9 +93,11 @@ export class Listing {
    * @param {number} number @param {string | undefined} cursor
    */
   read(number, cursor) {
+    this.#effort.slices = 0;
     return this.#perform("read", async (scan) => {
       for (let at = cursor ? number : 1; at <= number; at++) {
         if (cursor) this.cursors.set(at, cursor);
+        else this.cursors.delete(at);
         this.cursors.delete(at - CURSORS_MAX);
         const slice = await scan({ page: cursor }, Infinity, (partial) => {
           // A refresh keeps the complete result until it has a new one.
@@ -84,6 +105,7 @@ export class Listing {
         });
         if (!slice) return;
         if (!cursor && !slice.page) this.total = { value: slice.records.length, isExact: true };
+        else if (this.total?.isExact && !fitsTotal(slice, at, this.total.value)) this.total = undefined;
         cursor = slice.page;
         if (at === number) this.result = slice;
         else if (!cursor) return void (this.result = { ...slice, records: [] });
@@ -127,6 +149,7 @@ export class Listing {
           show(slice);
           this.update();
           if (!slice.scan?.resume) return slice;
+          this.#effort = { slices: this.#effort.slices + 1, at: performance.now() };
           scan = slice.scan.resume;
         }
         return undefined;

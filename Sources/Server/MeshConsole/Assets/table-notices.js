@@ -45,14 +45,15 @@ export const caveats = ({ missing, warnings = [] }, stale, site) =>
  * @property {boolean} isPerSite
  * @property {boolean} hasRecords whether the chosen site has any, whatever the filters
  * @property {boolean} isPartial
- * @property {string} [granted] the prefix to which the token is limited
+ * @property {string[]} prefixes those to which the token is limited
+ * @property {string} [granted] the one of them that the table shows
  * @property {Site[]} [sites]
  */
 
 /** @param {Evidence} evidence @param {import("./table.js").Controls} controls */
-export function whyEmpty({ name, isPerSite, hasRecords, isPartial, granted, sites }, { state, select }) {
+export function whyEmpty({ name, isPerSite, hasRecords, isPartial, prefixes, granted, sites }, { state, select }) {
   const site = isPerSite && state.site;
-  const limit = granted && `You have permission only for keys that start with ${state.prefix || granted}.`;
+  const limit = granted && `You have permission only for keys that start with ${prefixes.join(" or ")}.`;
   const allSites = site && me().role === "central" && button("Show all sites", () => select({ site: undefined }));
   if (hasRecords && (state.page > 1 || state.at || state.after)) return empty("There are no more records.");
   if (hasRecords && isFiltered(state)) {
@@ -62,7 +63,7 @@ export function whyEmpty({ name, isPerSite, hasRecords, isPartial, granted, site
   }
   const unknown = site && unknownSite(site, sites);
   if (unknown) return empty(unknown, allSites);
-  if (limit) return empty("There are no records that you may see.", limit, allSites);
+  if (limit) return empty(`${site || name} has no records whose keys start with ${granted}.`, limit, allSites);
   if (isPerSite && me().role !== "central") {
     return empty(`${me().site} has no records in ${name}.`, "The records of other sites are shown at the centre.");
   }

@@ -69,6 +69,7 @@ export class Source {
    */
   #sample = { of: "", records: [] };
   #round = 0;
+  #isSiteChosen = false;
   /** @type {Listing | undefined} */
   listing;
 
@@ -94,7 +95,16 @@ export class Source {
   /** A token that is limited to a prefix is not told the audience. */
   get isPerSite() {
     const audience = this.#definition?.audience;
-    return audience ? audience === "site" : this.#records.some((record) => record.site);
+    if (audience) return audience === "site";
+    return this.hasRecords ? this.#records.some((record) => record.site) : this.#isSiteChosen;
+  }
+
+  /**
+   * The granted prefix that the table shows, if the token is limited.
+   * @param {TableState} state
+   */
+  grantFor({ prefix }) {
+    return this.prefixes.find((one) => prefix?.startsWith(one)) ?? this.prefixes[0];
   }
 
   /** @param {TableState} state */
@@ -114,12 +124,16 @@ export class Source {
     this.stop();
     const round = this.#round;
     this.#definition ??= await readDefinition(this.name);
+    if (round !== this.#round) return;
+    this.#isSiteChosen = !!state.site;
     const site = state.site ?? (me().role === "central" && this.#definition.audience !== "all" ? "*" : undefined);
-    const scope = { site, prefix: this.prefixes.find((one) => state.prefix?.startsWith(one)) ?? this.prefixes[0] };
+    const scope = { site, prefix: this.grantFor(state) };
     const of = JSON.stringify(scope);
     const isPlain = !isFiltered(state) && !state.sort && state.page === 1 && !state.at && !state.after;
     let { records } = this.#sample;
-    if (!isPlain && (of !== this.#sample.of || records.length === 0)) records = await readSample(this.name, scope);
+    if (!isPlain && (of !== this.#sample.of || records.length === 0)) {
+      records = await readSample(this.name, scope, () => round === this.#round);
+    }
     if (round !== this.#round) return;
     if (!isPlain) this.#sample = { of, records };
 

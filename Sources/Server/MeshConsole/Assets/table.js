@@ -23,6 +23,8 @@ import { button, failure, heading, loaded } from "./widgets.js";
  * @property {(changes: Partial<TableState>) => void} select also returns to the first page
  */
 
+const FLEET_AGE_MS = 60_000;
+
 /** @type {View} */
 export function recordsView(page) {
   const name = page.path[1];
@@ -31,16 +33,25 @@ export function recordsView(page) {
   let state = readAddress(page.query);
   /** @type {Polled<import("./table-source.js").Fleet> | undefined} */
   let fleet;
+  let fleetReadAt = 0;
   /**
    * The table stays while the next one loads, and so keeps its scroll position and the focus.
    * @type {Child}
    */
   let lastGrid;
 
+  /** This follows the records and no timer: a site that catches up is still missing from the rows on the screen. */
+  function refreshFleet() {
+    if (Date.now() - fleetReadAt < FLEET_AGE_MS) return;
+    fleetReadAt = Date.now();
+    if (fleet) fleet.refresh();
+    else fleet = page.poll(0, () => readFleet(name, source.grantFor(state)));
+  }
+
   const loading = page.poll(0, async () => {
     await source.load(state);
     // Listing the sites counts their records, which must not delay the first page.
-    if (source.isPerSite && me().role === "central") fleet ??= page.poll(60, () => readFleet(name, source.prefixes[0]));
+    if (source.isPerSite && me().role === "central") refreshFleet();
     return true;
   });
   let isInterrupted = false;
@@ -54,7 +65,7 @@ export function recordsView(page) {
   rememberTable(page);
   const followed = { namespace: name, site: state.site, prefix: state.prefix || source.prefixes[0] };
   const live =
-    state.live && liveChanges(page, followed, { isBusy: () => !!source.listing?.task, refresh: loading.refresh });
+    state.live && liveChanges(page, followed, { isBusy: () => !!source.listing?.isBusy, refresh: loading.refresh });
 
   function reload() {
     if (source.listing) source.listing.result = undefined;
@@ -88,10 +99,12 @@ export function recordsView(page) {
     if (!listing) return loaded(loading, () => []);
     const shown = shownColumns(columns, state.columns);
     if (result) lastGrid = result.records.length > 0 && grid(source, result.records, shown, controls);
+    else if (loading.data && !listing.task) lastGrid = undefined;
     const isFinal = !!result && !result.scan?.resume;
-    const evidence = { name, isPerSite, hasRecords, granted: prefixes[0], sites: fleet?.data?.sites };
+    const granted = source.grantFor(state);
+    const evidence = { name, isPerSite, hasRecords, prefixes, granted, sites: fleet?.data?.sites };
     return [
-      [error, listing.countError].map((one) => one && one.status !== 0 && failure(one)),
+      [error, listing.countError, state.site ? fleet?.error : undefined].map((one) => one && one.status !== 0 && failure(one)),
       h("div", null, result && caveats(result, state.site ? fleet?.data?.stale : result.stale, state.site)),
       h("p.tally", { role: "status" }, listing.task || loading.data ? tally(listing, state, reload) : "Loading…"),
       h("div.table-body", { "aria-busy": String(!isFinal) }, lastGrid),
@@ -116,7 +129,7 @@ export function recordsView(page) {
       h(
         "section.card.table-card",
         { "aria-label": "Records" },
-        tools({ columns, fields, prefixes: source.prefixes, fleet }, controls),
+        tools({ columns, fields, prefixes: source.prefixes, granted: source.grantFor(state), fleet }, controls),
         body(columns, controls),
       ),
     ];

@@ -22,6 +22,7 @@ const PERIODS = { "": "Any time", today: "Today", yesterday: "Yesterday", week: 
  * @property {Column[]} columns
  * @property {Column[]} fields what a filter can test
  * @property {string[]} prefixes those to which the token is limited
+ * @property {string} [granted] the one of them that the table shows
  * @property {Polled<import("./table-source.js").Fleet>} [fleet] none if there is no site to choose
  *
  * @typedef {(choices: Choices, controls: Controls) => Child} Draw
@@ -210,8 +211,8 @@ export function toolbar(update) {
         null,
         h("form", { role: "search", onsubmit: submit(({ words }) => select({ words: words.trim() })) }, search),
         fleet && opener("site", state.site ? `Site: ${state.site}` : "All sites", sitePanel),
-        keys.length > 1 &&
-          menu({ name: "prefix", value: state.prefix ?? prefixes[0], "aria-label": "Keys" }, keys, (prefix) =>
+        keys.length > 0 &&
+          menu({ name: "prefix", value: choices.granted, "aria-label": "Keys" }, keys, (prefix) =>
             select({ prefix }),
           ),
         menu(period, Object.entries(PERIODS), (written) => select({ written })),
