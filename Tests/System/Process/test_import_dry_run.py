@@ -187,6 +187,19 @@ class ImportDryRun(unittest.TestCase):
                 result = self.both(target, "sku,x\na/1,1\nb/1,1\na/1,1\n", *flags)
                 self.assertIn(message, result.stderr.partition("meshctl: ")[2])
 
+    def test_a_repeated_import_restores_values_under_a_prefix_grant(self):
+        name = namespace()
+        flags = as_token(f"{name}:w:a/")
+        for price in "121":
+            run_import(name, f"sku,price\na/1,{price}\n", *flags)
+            self.assertEqual(stored(name)[0]["value"]["price"], price)
+
+    def test_the_site_and_the_first_repeated_key_are_named(self):
+        mesh.namespace(server, "stock", "counter", "site")
+        text = "sku,value\na,12\nb,1\na,30\n"
+        self.assertRegex(run_import("stock", text, "--dry-run").stdout, "Site +the server's own")
+        self.assertIn("rows:4: key 'a'", self.both("stock", text).stderr)
+
     def test_without_a_server_or_a_write_grant_it_says_what_is_unchecked(self):
         name = namespace(schema=True)
         for flags, reason in ((as_token(f"{name}:r"), "read-only"), (["--data=stopped"], "cannot reach the server")):

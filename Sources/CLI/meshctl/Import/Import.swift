@@ -69,7 +69,7 @@ struct Import: AsyncParsableCommand {
             if let obstacle { Console.complain(DryRunSupport.caveat(obstacle)) }
             let source = try ImportSource(
                 input, options: try recordOptions(policy), warnings: warnings)
-            let scan: FileScan = try scan(source, merge: policy?.merge)
+            let scan: FileScan = try scan(source, policy: policy)
             let repeats: KeyCount.Repeats = repeats(in: scan)
             if obstacle == nil {
                 try await send(source, scan, repeats: repeats, client: client, merge: policy?.merge)
@@ -121,14 +121,15 @@ struct Import: AsyncParsableCommand {
         return options
     }
 
-    private func scan(_ source: ImportSource, merge: String?) throws -> FileScan {
+    private func scan(_ source: ImportSource, policy: NamespaceView?) throws -> FileScan {
         var scan: FileScan = FileScan(
-            limits: RecordLimits(hasFields: merge == "fields"), isForAllSites: isForAllSites,
+            limits: RecordLimits(hasFields: policy?.merge == "fields"),
+            isForAllSites: isForAllSites,
             comparesValues: dryRun)
         var progress: ImportProgress = ImportProgress("read", size: source.input.file.size)
         defer {
             progress.end()
-            if dryRun { preview(source, scan) }
+            if dryRun { preview(source, scan, isPerSite: policy?.audience == "site") }
         }
         try scan.read(source.records) { progress.show(rows: $0, done: source.input.file.position) }
         try source.finish()
@@ -174,6 +175,10 @@ struct Import: AsyncParsableCommand {
                 // Exported records may have expired since the scan.
                 guard let record = try records.next() else { break }
                 let site: String? = isForAllSites ? record.site : place.site
+                if row == repeats.first {
+                    let notice: String = "key \(record.key[...].quoted) is the first to be repeated"
+                    Console.complain("warning: " + name(notice, line: record.line))
+                }
                 if dryRun, row == repeats.first || row == repeats.firstChange,
                     let refusal = await writer.refusal(
                         ofRepeated: record, at: site, isChanged: row == repeats.firstChange)
@@ -197,7 +202,7 @@ struct Import: AsyncParsableCommand {
         if !dryRun { Console.line("\(sender.writtenCount) records") }
     }
 
-    private func preview(_ source: ImportSource, _ scan: FileScan) {
+    private func preview(_ source: ImportSource, _ scan: FileScan, isPerSite: Bool) {
         let samples: [[String]] = scan.samples.map { record in
             let value: String =
                 switch record.value {
@@ -206,8 +211,10 @@ struct Import: AsyncParsableCommand {
                 }
             return ["Record", "\(record.key[...].string)  \(value.prefix(1000))"]
         }
-        Console.table(
-            ["", ""], source.summary + [["Rows", "\(scan.rowCount)"]] + samples, noHeaders: true)
+        var facts: [[String]] = source.summary
+        if isPerSite { facts.append(["Site", place.site ?? "the server's own (see --site)"]) }
+        facts.append(["Rows", "\(scan.rowCount)"])
+        Console.table(["", ""], facts + samples, noHeaders: true)
     }
 
     private func report(rowCount: Int, repeatCount: Int, merge: String?) {

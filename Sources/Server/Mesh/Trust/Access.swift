@@ -37,6 +37,12 @@ package enum Access: Sendable, Equatable {
         right(to: namespace, prefix) != nil
     }
 
+    /// Whether the client may read at least one prefix of a namespace.
+    package func mayReadPart(of namespace: String) -> Bool {
+        guard case .token(let token) = self else { return mayRead(namespace) }
+        return token.effectiveGrants.contains { mayRead(namespace, $0.prefix) }
+    }
+
     /// What the client may do with every key of a namespace that starts with `prefix`.
     package func right(to namespace: String, _ prefix: [UInt8] = []) -> AppGrant.Right? {
         // Remote diagnostics are for operators only.

@@ -3,7 +3,7 @@
 import { get } from "./api.js";
 import { h } from "./dom.js";
 import { link } from "./page.js";
-import { mayRead, me, prefixGrants } from "./session.js";
+import { mayRead, me } from "./session.js";
 import { card, command, empty, heading, known, loaded, table } from "./widgets.js";
 
 /**
@@ -13,10 +13,7 @@ import { card, command, empty, heading, known, loaded, table } from "./widgets.j
 export async function namespaces() {
   /** @type {{namespaces: Namespace[]}} */
   const list = await get(["namespaces"]);
-  const listed = list.namespaces.filter(({ name, current }) => current !== false && mayRead(name));
-  // The server lists no namespace of which a token may read only a prefix.
-  const partial = new Set(prefixGrants().filter((name) => !listed.some((one) => one.name === name)));
-  return [...listed, ...[...partial].map((name) => ({ name }))].filter(({ name }) => /^[^_*]/.test(name));
+  return list.namespaces.filter(({ name, current }) => current !== false && mayRead(name) && !name.startsWith("_"));
 }
 
 /** @param {string | undefined} scope */

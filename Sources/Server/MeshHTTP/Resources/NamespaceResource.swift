@@ -14,7 +14,7 @@ struct NamespaceResource: Sendable {
 
     func list(_ call: Call) throws -> Response {
         let seesAll = call.access.mayRead(NamespacePolicy.meshNamespace)
-        return try .json(try service.list { seesAll || call.access.mayRead($0) })
+        return try .json(try service.list { seesAll || call.access.mayReadPart(of: $0) })
     }
 
     func define(_ call: Call) async throws -> Response {
