@@ -34,6 +34,22 @@ def publish(centre, channel, files, *options):
     centre.ctl("content", "publish", channel, directory, "--keys=keys", *options)
 
 
+def start_with_clock_offset(server, days, *flags):
+    # Under libfaketime a Swift program does not see its arguments, so all settings are variables.
+    settings = {
+        "LD_PRELOAD": next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")),
+        "FAKETIME": f"{days:+}d",
+        "FAKETIME_DONT_FAKE_MONOTONIC": 1,
+        "NO_FAKE_STAT": 1,
+    }
+    for flag in [*server.flags, *flags]:
+        name, value = flag.removeprefix("--").split("=", 1)
+        settings[f"MESH_{name.upper().replace('-', '_')}"] = value
+    server.wrapper = [f"{name}={value}" for name, value in settings.items()]
+    server.start()
+    server.wrapper = ()
+
+
 def on_every_screen(task):
     """Decorate a test so that it runs once at each width. `self.screen` names the current one."""
 

@@ -4,8 +4,8 @@
 import subprocess
 from pathlib import Path
 
-from console import OPERATOR, ConsoleTest, on_every_screen, origin, publish, token
-from harness import eventually, free_port
+from console import OPERATOR, ConsoleTest, on_every_screen, origin, publish, start_with_clock_offset, token
+from harness import Mesh, Sandbox, eventually, free_port
 from harness.webdriver import LAN_HOST
 
 NOTHING_STORED = ["", {}, {}]
@@ -100,8 +100,30 @@ class Pairing(ConsoleTest):
         self.confirm("Revoke")
         self.browser.switch_to.window(phone)
         self.see("This device's access was revoked.", "meshctl token create --site hq ")
-        self.assertEqual(self.stored(), NOTHING_STORED)
         self.look("pair-revoked")
+        self.click("Sign out")
+        self.assertEqual(self.stored(), NOTHING_STORED)
+
+    def test_a_session_outlasts_a_wrong_server_clock(self):
+        # A mesh of its own keeps the wrong time from the other tests.
+        server = Mesh(self.enterContext(Sandbox())).join("centre")
+        flags = [f"--content-listen=127.0.0.1:{free_port()}", f"--http-hosts={LAN_HOST}"]
+        flags.append(f"--http-urls={origin(server, LAN_HOST)}")
+        server.start(*flags)
+        self.browser.get(server.ctl("session", "pair", "--name=patient").stdout.strip())
+        self.click("Sign in on this device")
+        self.see("patient-", within="header")
+        server.stop()
+        start_with_clock_offset(server, 3 * 365, *flags)
+        self.browser.refresh()
+        self.see("Your session has ended.")
+        self.assertNotEqual(self.stored(), NOTHING_STORED)
+        self.see("clock is ahead")
+        self.look("pair-clock")
+        server.stop()
+        server.start(*flags)
+        self.click("Try again")
+        self.see("patient-", within="header")
 
     def test_a_session_outlasts_a_restart_and_an_outage_until_sign_out(self):
         self.pair("lasting")
@@ -135,6 +157,7 @@ class Pairing(ConsoleTest):
         self.addCleanup(self.restart)
         self.browser.get(f"{self.lan}/ui")
         self.see("Your session has ended.")
+        self.assertEqual(self.stored(), NOTHING_STORED)
         self.pair("brief")
         self.assertEqual(self.stored(), NOTHING_STORED)
         self.browser.get(f"{self.lan}/content/page/")

@@ -8,9 +8,10 @@ const BODY_TIMEOUT_SECONDS = 120;
 /** Published pages may share this origin, with its cookies and storage, so the token lives only here. */
 let token = "";
 let clockOffset = 0;
+/** @type {(reason: string) => void} */
 let onRejected = () => {};
 
-/** @param {string} secret empty for none @param {() => void} rejected called when the server responds 401 */
+/** @param {string} secret empty for none @param {typeof onRejected} rejected called when the server responds 401 */
 export function authorize(secret, rejected = () => {}) {
   token = secret;
   onRejected = rejected;
@@ -98,8 +99,8 @@ export async function request(method, path, { query, body, headers, signal, keep
   else partial.delete(path.join("/"));
   if (response.ok) return response;
   const problem = await response.json().catch(() => ({}));
-  if (response.status === 401 && sentWith === token) onRejected();
   const message = problem.detail ?? `the server responded ${response.status}`;
+  if (response.status === 401 && sentWith === token) onRejected(message);
   throw new ApiError(
     response.status,
     problem.code ?? "http",

@@ -2,9 +2,10 @@
 // Who is signed in, and what they may do. The server enforces it; this only decides what to offer.
 /* global isSecureContext, setTimeout, clearTimeout */
 import { ApiError, authorize, get, now, request, text } from "./api.js";
-import { forgetToken, storeToken, storedToken } from "./token-storage.js";
+import { forgetToken, isKeptByBrowser, storeToken, storedToken } from "./token-storage.js";
 
 const RETRY_SECONDS = 3;
+const CLOCK_TOLERANCE_MS = 300_000;
 
 /** The token in use, or the one that is being tried. */
 let current = "";
@@ -16,6 +17,8 @@ export const session = {
   caller: null,
   /** Why nobody is signed in; empty if that needs no explanation. */
   notice: "",
+  /** Whether the browser still holds a paired session that the server has just refused. */
+  isSuspended: false,
   /** The server's site, for the sign-in page; empty until it is known. */
   site: "",
   /** The code of a pairing link that waits for the user's consent. */
@@ -83,7 +86,7 @@ export const isSignInLink = (hash) => /^#(token|pair)=/.test(hash);
  */
 export function start(hash) {
   const [, kind, secret] = hash.match(/^#(token|pair)=(.*)/) ?? [];
-  if (kind === "pair") showSignIn("", secret);
+  if (kind === "pair") showSignIn("", { pairingCode: secret });
   else signIn(secret ?? storedToken());
 }
 
@@ -96,7 +99,7 @@ export async function acceptPairing() {
     await signIn(JSON.parse(await text(await request("POST", ["pair"], options))).secret);
   } catch (error) {
     const { status, message } = ApiError.from(error);
-    if (status !== 401) showSignIn(`Cannot sign in: ${message}. Try again.`, code);
+    if (status !== 401) showSignIn(`Cannot sign in: ${message}. Try again.`, { pairingCode: code });
     else showSignIn("This link has expired, or was already used or cancelled. Ask for a new QR code.");
   } finally {
     isRedeeming = false;
@@ -120,7 +123,7 @@ export async function signIn(secret) {
           "Use a read-only token here, or ask your operator to set http.tls or content.listen.",
       );
     }
-    authorize(secret, () => dropToken(rejection(caller)));
+    authorize(secret, (reason) => handleRefusal(rejection(caller), reason));
     const keptBy = await keep(secret, caller);
     Object.assign(session, { caller, keptBy, site: caller.site, notice: "", pairingCode: "", isStarting: false });
     session.onChange();
@@ -130,7 +133,7 @@ export async function signIn(secret) {
 }
 
 /**
- * Only a refusal discards the token, so a server that is restarting signs nobody out.
+ * Only a refusal ends the attempts, so a server that is restarting signs nobody out.
  * @param {ApiError} error
  */
 function failSignIn({ status, message }) {
@@ -138,8 +141,24 @@ function failSignIn({ status, message }) {
     showSignIn(`Cannot sign in: ${message}. This page keeps trying.`);
     retryTimer = setTimeout(() => signIn(current), RETRY_SECONDS * 1000);
   } else if (!current) showSignIn("");
-  else if (current === storedToken()) dropToken("Your session has ended. Sign in again.");
+  else if (current === storedToken()) handleRefusal("Your session has ended. It has expired or was revoked.", message);
   else dropToken("This token is not valid here. It may have expired, or belong to another site.");
+}
+
+/**
+ * A paired session stays stored, because it works again if only the server's clock was wrong.
+ * @param {string} notice @param {string} reason the server's message
+ */
+function handleRefusal(notice, reason) {
+  // Published pages now share this origin, and could read a session that other servers still accept.
+  if (reason.includes("content.listen")) {
+    return dropToken("Your session has ended. This server no longer keeps devices signed in. Ask for a new QR code.");
+  }
+  if (!isKeptByBrowser(current)) return dropToken(notice);
+  const clockNotice =
+    `Your session has ended. The server's clock is ahead of this device's: it shows ${new Date(now()).toLocaleString()}. ` +
+    "If that is wrong, have it corrected and try again. Otherwise ask for a new QR code.";
+  showSignIn(now() - Date.now() > CLOCK_TOLERANCE_MS ? clockNotice : notice, { isSuspended: true });
 }
 
 /** @param {string} secret @param {Caller} caller @returns {Promise<typeof session.keptBy>} */
@@ -153,9 +172,9 @@ async function keep(secret, caller) {
   return isPersistent ? "browser" : "tab";
 }
 
-/** A paired session is also revoked, because nobody else has its secret. */
+/** A paired session that the server accepts is also revoked, because nobody else has its secret. */
 export function signOut() {
-  const name = isPaired() && me().token?.name;
+  const name = session.caller && isPaired() && me().token?.name;
   if (name) {
     request("DELETE", ["pairings", name], { keepalive: true }).catch(({ status }) => {
       if (status === 401 || session.caller) return;
@@ -173,10 +192,10 @@ function dropToken(notice) {
 }
 
 /** @param {string} notice */
-function showSignIn(notice, pairingCode = "") {
+function showSignIn(notice, { pairingCode = "", isSuspended = false } = {}) {
   clearTimeout(retryTimer);
   authorize("");
-  Object.assign(session, { caller: null, notice, pairingCode, isStarting: false });
+  Object.assign(session, { caller: null, notice, pairingCode, isSuspended, isStarting: false });
   session.onChange();
   if (!session.site) findSite();
 }

@@ -2,7 +2,7 @@
 // The page that is shown while nobody is signed in.
 /* global isSecureContext */
 import { h, submit } from "./dom.js";
-import { acceptPairing, session, signIn, start } from "./session.js";
+import { acceptPairing, session, signIn, signOut, start } from "./session.js";
 import { button, command, field, icon, input } from "./widgets.js";
 
 /** Not a password field: a password manager would offer the token to published pages of this origin. */
@@ -20,6 +20,14 @@ const invitation = () => [
   button("Sign in on this device", acceptPairing, "primary"),
   button("Cancel", () => start("")),
 ];
+
+const suspension = () =>
+  h(
+    "div.actions",
+    null,
+    button("Try again", () => start("")),
+    button("Sign out", signOut),
+  );
 
 const help = () =>
   h(
@@ -46,6 +54,7 @@ export const signInPage = () =>
       h("img", { src: "/ui/icon.svg", alt: "", width: 40, height: 40 }),
       h("h1", null, "Sign in to Holdfast", session.site && ` at ${session.site}`),
       session.notice && h("div.failure", { role: "alert" }, icon("bad"), h("div", null, session.notice)),
+      session.isSuspended && suspension(),
       session.pairingCode
         ? invitation()
         : [

@@ -20,6 +20,9 @@ function read(area) {
 /** The tab's token, or else the browser's; empty if there is none. */
 export const storedToken = () => AREAS.map(read).find(Boolean) ?? "";
 
+/** @param {string} secret */
+export const isKeptByBrowser = (secret) => read("localStorage") === secret;
+
 /**
  * @param {string} secret @param {Area} area
  * @returns {Promise<boolean>} whether the browser allowed it
