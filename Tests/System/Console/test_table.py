@@ -4,10 +4,9 @@
 import gzip
 import re
 from datetime import UTC, datetime
-from pathlib import Path
 from urllib.parse import quote
 
-from console import OPERATOR, ConsoleTest, on_every_screen, token
+from console import OPERATOR, ConsoleTest, on_every_screen, start_with_clock_offset, token
 from harness import eventually
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.select import Select
@@ -35,29 +34,13 @@ def soups(numbers):
     return [f"soup/{n:03}" for n in numbers]
 
 
-def start_in_the_past(server, days):
-    # Under libfaketime a Swift program does not see its arguments, so all settings are variables.
-    settings = {
-        "LD_PRELOAD": next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")),
-        "FAKETIME": f"-{days}d",
-        "FAKETIME_DONT_FAKE_MONOTONIC": 1,
-        "NO_FAKE_STAT": 1,
-    }
-    for flag in server.flags:
-        name, value = flag.removeprefix("--").split("=", 1)
-        settings[f"MESH_{name.upper().replace('-', '_')}"] = value
-    server.wrapper = [f"{name}={value}" for name, value in settings.items()]
-    server.start()
-    server.wrapper = ()
-
-
 class Table(ConsoleTest):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
         centre = cls.centre = cls.mesh.join("centre")
         centre.start()
-        for name in ("menu", "products", "notes", "unused", "visits", "queue", "odd"):
+        for name in ("menu", "products", "notes", "unused", "visits", "queue", "odd", "people", "prices"):
             cls.mesh.namespace(centre, name, "register")
         cls.mesh.namespace(centre, "stock", "counter")
         for name in ("returns", "orders"):
@@ -77,7 +60,7 @@ class Table(ConsoleTest):
         centre.stop()
         history = [(cls.leeds, 2, range(100, 105)), (cls.leeds, 1, range(105, 125)), (york, 1, range(200, 210))]
         for shop, days, numbers in history:
-            start_in_the_past(shop, days)
+            start_with_clock_offset(shop, -days)
             write(shop, "orders", orders(numbers))
             write(shop, "notes", {"opening": f"{shop.name} opens at 9"})
             shop.stop()
@@ -324,6 +307,42 @@ class Table(ConsoleTest):
         self.open(self.centre, self.operator)
         self.visit(address)
         self.see("B7", "007")
+
+    def test_a_column_that_repeats_the_key_is_hidden(self):
+        write(self.centre, "prices", {str(n): {"sku": str(n), "id": n, "price": 7} for n in (7, BIG)})
+        self.visit("/data/prices")
+        self.see("2 records")
+        self.assertEqual(self.texts("thead th"), ["Key", "price", "Written"])
+        self.click("Columns 3/5")
+        self.click("sku")
+        self.see("sku", within="thead")
+
+    def test_a_search_with_a_decimal_comma_suggests_a_filter(self):
+        self.visit("/data/products?words=4,50")
+        self.see("No records match.")
+        self.assertIn("To find a number or a date, use Filter", self.text())
+
+    def test_removed_values_leave_the_live_changes(self):
+        live = "[aria-label='Live changes']"
+        self.visit("/data/people?live=1")
+        self.see("Watching")
+        for version in ("old", "new"):
+            write(self.centre, "people", {key: f"{version}-{key}" for key in "abc"})
+            self.see(f"{version}-c", within=live)
+        self.centre.http("DELETE", "/v1/records/people/a")
+        self.centre.ctl("erase", "people", "b", "--yes", "--keys=keys")
+        eventually(lambda: self.texts(f"{live} .key")[:2] == ["b", "a"], "both removals")
+        self.expect("c")
+        self.assertEqual(re.findall(r"(?:old|new)-.", self.text(live)), ["new-c", "old-c"])
+        # A hidden tab has no connection, so it learns of an erasure later.
+        console = self.browser.current_window_handle
+        self.browser.switch_to.new_window("tab")
+        self.centre.ctl("erase", "people", "c", "--yes", "--keys=keys")
+        eventually(lambda: self.centre.http("GET", "/v1/records/people/c").status == 404, "the erasure")
+        self.browser.close()
+        self.browser.switch_to.window(console)
+        self.see("There are no records in people.")
+        self.assertNotIn("new-c", self.text())
 
     def test_each_kind_of_record_is_recognisable(self):
         self.centre.http("PUT", "/v1/files/notes/menu.pdf", bytes(2048), {"Content-Type": "application/pdf"})

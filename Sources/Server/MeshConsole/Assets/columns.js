@@ -12,6 +12,7 @@ import { isObject, numberText } from "./values.js";
  * @property {string} label
  * @property {FieldType} type
  * @property {string} [member] the name in a JSON object, unless the column is built in
+ * @property {boolean} [repeatsKey] whether every record that has the member has its key there
  * @property {boolean} canSort
  * @property {boolean} canFilter
  */
@@ -62,6 +63,13 @@ function commonType(name, values) {
   return [...votes].sort((a, b) => b[1] - a[1])[0]?.[0] ?? "text";
 }
 
+/** @param {Version[]} records @param {string} member */
+const repeatsKey = (records, member) =>
+  records.every((record) => {
+    const members = membersOf(record) ?? {};
+    return !Object.hasOwn(members, member) || (numberText(members[member]) ?? members[member]) === record.key;
+  });
+
 /** @param {Version[]} records @returns {Column[]} */
 function memberColumns(records) {
   /** @type {Map<string, unknown[]>} */
@@ -74,7 +82,8 @@ function memberColumns(records) {
     const hasScalar = (/** @type {unknown[]} */ all) =>
       !UNADDRESSABLE.test(member) && (all.some((one) => typeof one !== "object") || all.every((one) => one === null));
     const column = plain(quote(member), member, commonType(member, values));
-    return { ...column, member, canSort: hasScalar(values), canFilter: hasScalar(values.flat()) };
+    const [canSort, canFilter] = [hasScalar(values), hasScalar(values.flat())];
+    return { ...column, member, canSort, canFilter, repeatsKey: repeatsKey(records, member) };
   });
 }
 
@@ -120,6 +129,7 @@ const MEMBERS_SHOWN = 8;
 /** @param {Column[]} columns @param {string[] | undefined} chosen paths; none for the default */
 export function shownColumns(columns, chosen) {
   if (chosen) return columns.filter((column) => column === KEY || column === SITE || chosen.includes(column.path));
-  const hidden = new Set(columns.filter((column) => column.member !== undefined).slice(MEMBERS_SHOWN));
-  return columns.filter((column) => !hidden.has(column));
+  const distinct = columns.filter((column) => !column.repeatsKey);
+  const hidden = new Set(distinct.filter((column) => column.member !== undefined).slice(MEMBERS_SHOWN));
+  return distinct.filter((column) => !hidden.has(column));
 }

@@ -12,6 +12,15 @@ const CHANGES_SHOWN = 20;
 const REFRESH_MS = 1000;
 
 /**
+ * A deletion removes the record's earlier entries, so that an erased value does not stay on the screen.
+ * @param {Version[]} changes newest first @param {Version} change
+ */
+function withChange(changes, change) {
+  const kept = changes.filter(({ key, scope }) => !(change.deleted && key === change.key && scope === change.scope));
+  return [change, ...kept].slice(0, CHANGES_SHOWN);
+}
+
+/**
  * Follows the change feed while the tab is visible. This is the console's only long-lived connection.
  * @param {import("./page.js").Page} page @param {import("./api.js").Query} query @param {() => void} changed
  */
@@ -33,14 +42,18 @@ function watch(page, query, changed) {
           const event = parseExact(line);
           since = event.checkpoint ?? since;
           if (event.key === undefined) continue;
-          feed.changes = [event, ...feed.changes].slice(0, CHANGES_SHOWN);
+          feed.changes = withChange(feed.changes, event);
           changed();
           page.update();
         }
       } catch (error) {
         if (signal.aborted) return;
         feed.error = ApiError.from(error);
-        if (feed.error.status === 410) since = "now";
+        if (feed.error.status === 410) {
+          // The missed changes may include deletions.
+          feed.changes = [];
+          since = "now";
+        }
       }
       feed.isOpen = false;
       changed();

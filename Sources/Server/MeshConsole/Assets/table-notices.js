@@ -59,7 +59,8 @@ export function whyEmpty({ name, isPerSite, hasRecords, isPartial, prefixes, gra
   if (hasRecords && isFiltered(state)) {
     const clear = button("Clear filters", () => select(UNFILTERED));
     const reason = `${site || name} has records, but none that fits the search and filters.`;
-    return empty("No records match.", reason, limit, h("div.actions", null, clear, allSites));
+    const hint = /\d[.,/]\d/.test(state.words ?? "") && "To find a number or a date, use Filter. Search compares text.";
+    return empty("No records match.", reason, hint, limit, h("div.actions", null, clear, allSites));
   }
   const unknown = site && unknownSite(site, sites);
   if (unknown) return empty(unknown, allSites);
