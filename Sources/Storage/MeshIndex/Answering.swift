@@ -17,11 +17,12 @@ extension FieldIndex {
         return try explainingErrors(in: query.namespace) { try find(query, patience) }
     }
 
-    /// Runs one turn of a query that permits a scan. Call it on `scanThread`.
+    /// Runs one turn of a query that permits a scan. An index is read on the caller's thread, so
+    /// that a long count delays no scan.
     ///
     /// - Parameter mayUseIndex: false if the caller may read only some keys, because the warnings
     ///   of an index describe all records.
-    package func scan(_ query: Query, mayUseIndex: Bool) throws -> QueryAnswer {
+    package func scan(_ query: Query, mayUseIndex: Bool) async throws -> QueryAnswer {
         guard query.join == nil, query.facets.isEmpty else {
             throw QueryRefusal("facets and joins need an index, and cannot be combined with scan")
         }
@@ -32,7 +33,9 @@ extension FieldIndex {
             }
         }
         do {
-            return try explainingErrors(in: query.namespace) { try takeTurn(query, declared) }
+            return try await Task(executorPreference: scanThread) { [self] in
+                try explainingErrors(in: query.namespace) { try takeTurn(query, declared) }
+            }.value
         } catch let error as SQLError where error.primaryCode == SQLITE_FULL {
             throw QueryRefusal(
                 "the scan needs more than \(Shortlist.bytesMax >> 20) MiB; lower the limit, or index its fields"

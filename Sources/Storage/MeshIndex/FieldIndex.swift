@@ -12,7 +12,7 @@ package final class FieldIndex: Sendable {
     package let follower: IndexFollower
     package let turns = InsightTurns()
     /// Scans take their turns here, so that they occupy one core and none of the store's readers.
-    package let scanThread: Readers = Readers(count: 1)
+    let scanThread: Readers = Readers(count: 1)
     let scans = PausedScans()
 
     /// - Parameter path: nil keeps the index in memory.

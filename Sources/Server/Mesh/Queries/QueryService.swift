@@ -20,14 +20,6 @@ public struct QueryService: Sendable {
     /// The sites that a query covers unless it names others.
     package var defaultSite: String { store.appSite }
 
-    /// Runs `body`, which gets the result of `query`, on the thread for scans if it may need one.
-    package func schedule<Value: Sendable>(
-        _ query: Query, _ body: @escaping @Sendable () throws -> Value
-    ) async throws -> Value {
-        if query.scan == nil { return try body() }
-        return try await Task(executorPreference: queryEngine.index.scanThread) { try body() }.value
-    }
-
     /// Runs a query and decodes the JSON value of each match.
     ///
     /// - Throws: `needsIndex` if a field has no index, `indexIncomplete` while one is being built,
@@ -53,11 +45,20 @@ public struct QueryService: Sendable {
     package func result(of query: Query, as access: Access) throws -> (json: [UInt8], tag: String) {
         try authorize(query, access)
         do {
-            let index: FieldIndex = queryEngine.index
-            let answer: QueryAnswer =
-                try query.scan == nil
-                ? index.answer(query)
-                : index.scan(query, mayUseIndex: access.mayRead(query.namespace))
+            let json = QueryWriter.json(try queryEngine.index.answer(query), query)
+            return (json, QueryWriter.tag(of: json))
+        } catch { throw explain(error) }
+    }
+
+    /// Like `result`, for a query that permits a scan.
+    package func scan(_ query: Query, as access: Access) async throws -> (
+        json: [UInt8], tag: String
+    ) {
+        // A scan reads no record outside its prefix.
+        try authorize(query, access, prefix: query.condition.keyPrefix)
+        do {
+            let answer: QueryAnswer = try await queryEngine.index.scan(
+                query, mayUseIndex: access.mayRead(query.namespace))
             let json = QueryWriter.json(answer, query)
             return (json, QueryWriter.tag(of: json))
         } catch { throw explain(error) }
@@ -82,13 +83,11 @@ public struct QueryService: Sendable {
         } catch { throw explain(error) }
     }
 
-    private func authorize(_ query: Query, _ access: Access) throws {
+    private func authorize(_ query: Query, _ access: Access, prefix: [UInt8] = []) throws {
         guard query.hasValues || query.fields.isEmpty else {
             throw MeshError(.badValues, "a query cannot both omit values and select their fields")
         }
         let site: String? = if case .one(let name) = query.sites { name } else { nil }
-        // A scan reads no record outside its prefix.
-        let prefix: [UInt8] = query.scan == nil ? [] : query.condition.keyPrefix
         for namespace in query.namespaces {
             try access.requireReading(namespace, prefix)
             _ = try ScopeResolver(store: store).scope(of: namespace, site: site)

@@ -44,11 +44,13 @@ struct QueryResource: Sendable {
 
     /// A query across sites also says which of them are stale.
     private func answer(_ query: Query, _ call: Call) throws -> Answer {
-        if query.sites != .all, query.scan == nil { return .now(try respond(to: query, call)) }
+        let isScan: Bool = query.scan != nil && !call.accepts("text/event-stream")
+        if query.sites != .all, !isScan { return .now(try respond(to: query, call)) }
         return .later {
-            var response: Response = try await queries.schedule(query) {
-                try respond(to: query, call)
-            }
+            var response: Response =
+                try await isScan
+                ? respond(with: queries.scan(query, as: call.access), call)
+                : respond(to: query, call)
             guard query.sites == .all else { return response }
             try response.markStale(
                 try await freshness.staleSites(of: query.namespaces, as: call.access))
@@ -81,7 +83,12 @@ struct QueryResource: Sendable {
 
     private func respond(to query: Query, _ call: Call) throws -> Response {
         if call.accepts("text/event-stream") { return try follow(query, call) }
-        let (json, tag) = try queries.result(of: query, as: call.access)
+        return try respond(with: try queries.result(of: query, as: call.access), call)
+    }
+
+    private func respond(with result: (json: [UInt8], tag: String), _ call: Call) throws -> Response
+    {
+        let (json, tag) = result
         let headers: Fields = [.eTag: "\"\(tag)\""]
         if call.request.headers[.ifNoneMatch].flatMap({ TagList($0) })?.contains(tag) == true {
             return Response(status: .notModified, headers: headers)
