@@ -47,12 +47,6 @@ function grants(caller) {
 export const grantsOn = (name) =>
   grants(me()).filter(({ namespace }) => namespace === name || (namespace === "*" && !name.startsWith("_")));
 
-/** The namespaces of the grants that are limited to a key prefix. */
-export const prefixGrants = () =>
-  grants(me())
-    .filter(({ prefix }) => prefix)
-    .map(({ namespace }) => namespace);
-
 /** @param {string} namespace */
 export const mayRead = (namespace) =>
   me().kind !== "token" ||
