@@ -3,18 +3,16 @@
 /// The schemas of `/v1/pairings` and `/v1/pair`.
 enum PairingSchemas {
     static let request: Schema = .object(
-        required: [:],
-        optional: [
+        [
             "name": .text("The start of the session's name. Default: `phone`."),
             "allow": .texts("Read grants. Default: all that the caller may read."),
             "days": .count("The lifetime of a persistent session, 1 to 365. Default: 30."),
             "link_seconds": .count("The lifetime of the link, 1 to 900. Default: 300."),
             "url": .text("Where the phone reaches this server, as `https://HOST:PORT`."),
-        ])
+        ], required: [], isClosed: true)
 
-    static let redemption: Schema = .object(required: [
-        "code": .text("What follows `#pair=` in the link.")
-    ])
+    static let redemption: Schema = .object(
+        ["code": .text("What follows `#pair=` in the link.")], required: ["code"], isClosed: true)
 
     private static let session: Schema = .named(
         "Session",
