@@ -4,7 +4,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshReplication
 
-/// The name, grants and expiry of a session, which never exceed those of whoever pairs it.
+/// The name, grants and expiry of a session, which never exceed those of the pairing client.
 struct SessionTerms: Sendable {
     private static let defaultDays: Int = 30
     private static let daysMax: Int = 365
