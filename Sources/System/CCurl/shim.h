@@ -11,8 +11,8 @@ static inline CURLcode curl_set_pointer(CURL *easy, CURLoption option, const voi
     return curl_easy_setopt(easy, option, value);
 }
 
-static inline CURLcode curl_set_writer(CURL *easy, curl_write_callback writer) {
-    return curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, writer);
+static inline CURLcode curl_set_writer(CURL *easy, CURLoption option, curl_write_callback writer) {
+    return curl_easy_setopt(easy, option, writer);
 }
 
 static inline CURLMcode curl_keep_connections(CURLM *multi, long count) {

@@ -10,10 +10,12 @@ final class CurlTransfer {
     private static let bodyBytesMax = 64 << 10
     /// Some servers neither announce the length of a response nor close the connection.
     private static let bodyTimeout = Duration.seconds(1)
+    private static let retryHeaderNames: Set<String> = ["date", "retry-after"]
 
     let handle: UnsafeMutableRawPointer
     private let errorText = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
     private var headers: UnsafeMutablePointer<curl_slist>?
+    private var retryHeaders: [String: String] = [:]
     private var body: [UInt8] = []
     private var bodyDeadline: ContinuousClock.Instant?
 
@@ -25,11 +27,20 @@ final class CurlTransfer {
         try set(CURLOPT_NOSIGNAL, number: 1)
         try set(CURLOPT_WRITEDATA, pointer: Unmanaged.passUnretained(self).toOpaque())
         try check(
-            curl_set_writer(handle) { bytes, _, count, context in
+            curl_set_writer(handle, CURLOPT_WRITEFUNCTION) { bytes, _, count, context in
                 guard let context else { return 0 }
                 let transfer = Unmanaged<CurlTransfer>.fromOpaque(context).takeUnretainedValue()
                 transfer.body += UnsafeRawBufferPointer(start: bytes, count: count)
                 return transfer.body.count > CurlTransfer.bodyBytesMax ? 0 : count
+            })
+        // curl_easy_header would need libcurl 7.83, and Ubuntu 22.04 has 7.81.
+        try set(CURLOPT_HEADERDATA, pointer: Unmanaged.passUnretained(self).toOpaque())
+        try check(
+            curl_set_writer(handle, CURLOPT_HEADERFUNCTION) { bytes, _, count, context in
+                guard let context else { return 0 }
+                let transfer = Unmanaged<CurlTransfer>.fromOpaque(context).takeUnretainedValue()
+                transfer.receive(headerLine: UnsafeRawBufferPointer(start: bytes, count: count))
+                return count
             })
     }
 
@@ -95,17 +106,21 @@ final class CurlTransfer {
 
     /// A date counts from the response's own `Date`, because either clock may be wrong.
     private var retryAfter: Duration? {
-        guard let text = header("Retry-After") else { return nil }
+        guard let text = retryHeaders["retry-after"] else { return nil }
         if let seconds = UInt32(text) { return .seconds(seconds) }
         let until = curl_getdate(text, nil)
-        let sent = header("Date").map { curl_getdate($0, nil) } ?? -1
+        let sent = retryHeaders["date"].map { curl_getdate($0, nil) } ?? -1
         let now = sent < 0 ? time(nil) : sent
         return until > now ? .seconds(until - now) : nil
     }
 
-    private func header(_ name: String) -> String? {
-        var found: UnsafeMutablePointer<curl_header>?
-        let code = curl_easy_header(handle, name, 0, UInt32(CURLH_HEADER), -1, &found)
-        return code == CURLHE_OK ? String(nullable: found?.pointee.value) : nil
+    private func receive(headerLine: UnsafeRawBufferPointer) {
+        let line = String(decoding: headerLine, as: UTF8.self)
+        // The response of a proxy, or an interim one, may precede the final response.
+        if line.hasPrefix("HTTP/") { retryHeaders = [:] }
+        let name: String = line.prefix { $0 != ":" }.lowercased()
+        guard Self.retryHeaderNames.contains(name), retryHeaders[name] == nil else { return }
+        let words: [Substring] = line.dropFirst(name.count + 1).split { $0.isWhitespace }
+        retryHeaders[name] = words.joined(separator: " ")
     }
 }

@@ -63,8 +63,9 @@ struct WebhookRequests {
         let transfer = try CurlTransfer()
         try transfer.set(CURLOPT_URL, text: settings.url)
         try transfer.set(CURLOPT_PATH_AS_IS, number: 1)
-        try transfer.set(CURLOPT_HTTP_VERSION, number: CURL_HTTP_VERSION_1_1)
-        try transfer.set(CURLOPT_SSLVERSION, number: CURL_SSLVERSION_TLSv1_2)
+        // The type of these constants depends on the version of libcurl.
+        try transfer.set(CURLOPT_HTTP_VERSION, number: Int(CURL_HTTP_VERSION_1_1))
+        try transfer.set(CURLOPT_SSLVERSION, number: Int(CURL_SSLVERSION_TLSv1_2))
         try transfer.set(CURLOPT_CONNECTTIMEOUT, number: Self.connectSeconds)
         try transfer.set(CURLOPT_LOW_SPEED_LIMIT, number: 1)
         try transfer.set(CURLOPT_LOW_SPEED_TIME, number: Self.silenceSeconds)
