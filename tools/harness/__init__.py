@@ -2,12 +2,14 @@
 """Real meshd processes on loopback or in a lab, for tests and tools. Put tools/ on PYTHONPATH to import this."""
 
 from .lab import Lab
+from .releases import is_release_check, old_programs
 from .residue import find_bytes
-from .sandbox import BIN, TOP, Sandbox, eventually, free_port
+from .sandbox import BIN, SWIFT_TESTS, TOP, Sandbox, eventually, free_port
 from .server import Mesh, Response, Server, request
 
 __all__ = [
     "BIN",
+    "SWIFT_TESTS",
     "TOP",
     "Lab",
     "Mesh",
@@ -17,5 +19,7 @@ __all__ = [
     "eventually",
     "find_bytes",
     "free_port",
+    "is_release_check",
+    "old_programs",
     "request",
 ]

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """A temporary directory and the processes started in it."""
 
+import fcntl
+import functools
 import os
 import random
 import shutil
@@ -14,22 +16,28 @@ from typing import Self, TypeVar
 
 TOP: Path = Path(__file__).resolve().parents[2]
 BIN: Path = Path(os.environ.get("HOLDFAST_BIN", TOP / ".build/debug")).resolve()
+SWIFT_TESTS: Path = TOP / ".build/debug/holdfastPackageTests.xctest"
 
 T = TypeVar("T")
 
 # Below the kernel's ephemeral range, so an outgoing connection cannot take the port of a stopped server.
-# Suites that run at the same time have different slots, from 0 to 7, and share no port.
-_slot: str | None = os.environ.get("TEST_SLOT")
-_range: range = range(10_000, 30_000) if _slot is None else range(10_000 + int(_slot), 30_000, 8)
-_ports: list[int] = random.SystemRandom().sample(_range, len(_range))
+_ports: list[int] = random.SystemRandom().sample(range(10_000, 30_000), 20_000)
+
+
+@functools.cache
+def _reservations() -> int:
+    """A process reserves port N by locking byte N of this file. The kernel releases its locks when it ends."""
+    return os.open(f"/var/tmp/.holdfast-ports-{os.getuid()}", os.O_CREAT | os.O_RDWR | os.O_NOFOLLOW, 0o600)
 
 
 def free_port() -> int:
-    """Return a loopback port that is free for TCP and UDP and was not returned before."""
+    """Return a loopback port that is free for TCP and UDP and that no running process was given before."""
+    reservations = _reservations()
     while True:
         port = _ports.pop()
         with socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
             try:
+                fcntl.lockf(reservations, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
                 tcp.bind(("127.0.0.1", port))
                 udp.bind(("127.0.0.1", port))
             except OSError:

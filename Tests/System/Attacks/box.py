@@ -12,7 +12,7 @@ import termios
 import nacl.pwhash
 import nacl.secret
 
-from bed import BIN, expect, meshctl, until
+from .bed import BIN, expect, meshctl, until
 
 
 def bits(path):

@@ -8,9 +8,9 @@ import subprocess
 import threading
 import urllib.parse
 
-from bed import expect, until
+from .bed import expect, until
 from harness import eventually, free_port
-from web import namespace, token
+from .web import namespace, token
 
 CHROMIUM = shutil.which("chromium")
 

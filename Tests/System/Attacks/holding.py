@@ -3,10 +3,10 @@
 import json
 import struct
 
-from bed import expect, until
-from keys import mesh
-from link import TEXT, centre_id, counted, member
-from peer import Link, digest, labelled
+from .bed import expect, until
+from .keys import mesh
+from .link import TEXT, centre_id, counted, member
+from .peer import Link, digest, labelled
 
 COMMITS, WANT, HOLDING = 15, 60, 62
 

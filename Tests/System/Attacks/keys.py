@@ -2,8 +2,8 @@
 """A server lies to an operator whose command holds keys."""
 import json
 
-from bed import expect, meshctl, until
-from liar import Liar
+from .bed import expect, meshctl, until
+from .liar import Liar
 
 
 def mesh(bed):

@@ -6,10 +6,10 @@ import time
 
 from nacl.exceptions import CryptoError
 
-from bed import expect, until
-from keys import mesh
-from peer import Closed, Identity, Link, Ticket, Writer, policy_name, scope
-from web import cpu_seconds, rss_mib
+from .bed import expect, until
+from .keys import mesh
+from .peer import Closed, Identity, Link, Ticket, Writer, policy_name, scope
+from .web import cpu_seconds, rss_mib
 
 NOTES = scope(b"notes")
 TEXT = {"Content-Type": "text/plain"}

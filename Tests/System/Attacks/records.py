@@ -2,7 +2,7 @@
 """Records that somebody signs who may."""
 import json
 
-from bed import expect, until
+from .bed import expect, until
 
 TEXT = {"Content-Type": "text/plain"}
 

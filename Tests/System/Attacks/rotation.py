@@ -6,9 +6,9 @@ import struct
 
 from nacl.signing import SigningKey
 
-from bed import expect, meshctl, until
-from keys import mesh
-from liar import Liar
+from .bed import expect, meshctl, until
+from .keys import mesh
+from .liar import Liar
 
 TEXT = {"Content-Type": "text/plain"}
 

@@ -9,10 +9,10 @@ from nacl.exceptions import CryptoError
 from nacl.public import PrivateKey
 from nacl.signing import SigningKey
 
-from bed import expect, until
+from .bed import expect, until
 from harness import find_bytes
-from peer import Closed, Identity, Link, Ticket
-from rotation import serves
+from .peer import Closed, Identity, Link, Ticket
+from .rotation import serves
 
 TEXT = {"Content-Type": "text/plain"}
 SECRET = b"the takings of Saturday: 4711 in the safe"

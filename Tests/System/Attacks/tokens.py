@@ -9,8 +9,8 @@ import time
 from nacl.exceptions import CryptoError
 from nacl.signing import SigningKey
 
-from bed import expect, meshctl, until
-from peer import Closed, Identity, Link, Ticket, Writer, digest, labelled, policy_name, scope, short
+from .bed import expect, meshctl, until
+from .peer import Closed, Identity, Link, Ticket, Writer, digest, labelled, policy_name, scope, short
 
 
 def read_what_is_the_meshs(bed):

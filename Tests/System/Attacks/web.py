@@ -6,7 +6,7 @@ import socket
 import threading
 import time
 
-from bed import PATIENCE, expect, until
+from .bed import PATIENCE, expect, until
 from harness import free_port
 
 TEXT = {"Content-Type": "text/plain"}

@@ -4,8 +4,8 @@ import os
 import pty
 import subprocess
 
-from bed import BIN, expect, until
-from liar import Liar
+from .bed import BIN, expect, until
+from .liar import Liar
 
 # Clears the screen, sets the title, reverses what follows, hides a character.
 POISON = "\x1b[2J\x1b]0;owned\x07\u202etxt\u200b\x9b31m"

@@ -7,7 +7,7 @@ import ssl
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-import suite
+from . import suite
 from harness import free_port
 from standardwebhooks import Webhook, WebhookVerificationError
 

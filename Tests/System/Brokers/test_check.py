@@ -6,7 +6,7 @@ import json
 import unittest
 
 from harness import eventually
-from receiver import WebhookFixture
+from .receiver import WebhookFixture
 
 
 class CheckTests(WebhookFixture, unittest.TestCase):

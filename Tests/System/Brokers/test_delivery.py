@@ -6,12 +6,12 @@ import signal
 import time
 import unittest
 
-from faults import SinkFaults, numbered
+from .faults import SinkFaults, numbered
 from harness import eventually
 from harness.brokers import NatsServer
 from harness.brokers.nats import Client
-from receiver import Handler, WebhookFixture
-from suite import KILL_ROUNDS
+from .receiver import Handler, WebhookFixture
+from .suite import KILL_ROUNDS
 
 
 def subject(request):

@@ -8,9 +8,9 @@ import signal
 import time
 import unittest
 
-import suite
+from . import suite
 from harness import Mesh, Sandbox, eventually
-from receiver import Handler, WebhookFixture
+from .receiver import Handler, WebhookFixture
 
 # All that release 0.2.0 reports.
 RELEASED = {"direction": "sink", "type": "webhook", "state": "running", "error": None}

@@ -7,8 +7,8 @@ import signal
 import time
 import unittest
 
-import faults
-import suite
+from . import faults
+from . import suite
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 from harness import eventually
 from harness.brokers import KafkaMock

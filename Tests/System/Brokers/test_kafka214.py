@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Kafka tests with conda-forge's librdkafka 2.14, loaded as the manual describes."""
 
-import test_kafka
-import versions
+from . import test_kafka
+from . import versions
 from harness.brokers import CONDA_PREFIX
 
 SENSITIVE = [

@@ -8,7 +8,7 @@ import socket
 import time
 import unittest
 
-import suite
+from . import suite
 from harness import eventually
 from harness.brokers import Mosquitto
 from paho.mqtt import publish

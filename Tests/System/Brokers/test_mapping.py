@@ -9,7 +9,7 @@ import unittest
 import nats
 import paho.mqtt.client as mqtt
 import pika
-import suite
+from . import suite
 import yaml
 from confluent_kafka import Producer
 from harness import eventually

@@ -7,13 +7,13 @@ import signal
 import threading
 import unittest
 
-import faults
+from . import faults
 import paho.mqtt.client as mqtt
-import suite
+from . import suite
 from harness import eventually
 from harness.brokers import Mosquitto
 from harness.brokers.servers import USER
-from mqtt_proxy import Proxy
+from .mqtt_proxy import Proxy
 
 
 class MosquittoWithACL(Mosquitto):

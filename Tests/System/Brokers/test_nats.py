@@ -12,9 +12,9 @@ import ssl
 import time
 import unittest
 
-import faults
+from . import faults
 import nats
-import suite
+from . import suite
 from harness import eventually, free_port
 from harness.brokers import NatsServer
 from harness.brokers.nats import Client

@@ -9,10 +9,10 @@ import unittest
 from pathlib import Path
 
 import psycopg
-import suite
+from . import suite
 from harness import eventually
 from harness.brokers import Bridge, Postgres
-from receiver import WebhookFixture
+from .receiver import WebhookFixture
 
 
 class OperationsTests(WebhookFixture, unittest.TestCase):

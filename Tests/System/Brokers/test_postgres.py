@@ -5,9 +5,9 @@ import json
 import signal
 import unittest
 
-import faults
+from . import faults
 import psycopg
-import suite
+from . import suite
 from harness import eventually
 from harness.brokers import Postgres
 from harness.brokers.servers import PASSWORD

@@ -9,7 +9,7 @@ import unittest
 from decimal import Decimal
 
 import psycopg
-import suite
+from . import suite
 import yaml
 from harness import eventually
 from harness.brokers import Postgres

@@ -8,10 +8,10 @@ from decimal import Decimal
 from uuid import UUID
 
 import psycopg
-import suite
+from . import suite
 from harness import eventually
 from harness.pgcluster import Database, PgBouncer, url_of
-from test_postgres import PostgresFixture
+from .test_postgres import PostgresFixture
 
 JSON = {"Content-Type": "application/json"}
 # For each type: JSON that fits, what psycopg reads for it, and JSON that does not fit.

@@ -10,9 +10,9 @@ import time
 import unittest
 from pathlib import Path
 
-import faults
+from . import faults
 import pika
-import suite
+from . import suite
 from harness import eventually
 from harness.brokers import RabbitMQ
 from harness.brokers.servers import PASSWORD, USER

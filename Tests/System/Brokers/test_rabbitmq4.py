@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The RabbitMQ tests against conda-forge's RabbitMQ 4."""
 
-import test_rabbitmq
-import versions
+from . import test_rabbitmq
+from . import versions
 from harness.brokers import CONDA_PREFIX
 
 SENSITIVE = [

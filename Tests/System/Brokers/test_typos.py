@@ -4,7 +4,7 @@
 import unittest
 
 import psycopg
-import suite
+from . import suite
 from harness import eventually
 from harness.brokers import Postgres
 

@@ -7,10 +7,10 @@ import threading
 import time
 import unittest
 
-import faults
-import suite
+from . import faults
+from . import suite
 from harness import eventually, free_port
-from receiver import SECRET, Handler, WebhookFixture, new_secret
+from .receiver import SECRET, Handler, WebhookFixture, new_secret
 
 
 class WebhookTests(WebhookFixture, faults.SinkFaults, suite.SinkSuite, unittest.TestCase):

@@ -3,7 +3,7 @@
 
 import unittest
 
-import suite
+from . import suite
 
 
 def select(tests, sensitive):

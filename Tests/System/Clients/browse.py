@@ -13,7 +13,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../Attacks"))
 from bed import expect, until
-from page import Browser, run
+from .page import Browser, run
 
 PRODUCTS = 600
 COLOURS, SIZES, KINDS = ["blue", "red", "green", "black"], ["S", "M", "L"], ["jeans", "shirt", "coat"]

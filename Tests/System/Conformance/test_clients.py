@@ -8,9 +8,9 @@ import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from driver import COMMANDS, Driver
+from .driver import COMMANDS, Driver
 from harness import Sandbox, eventually
-from shop import Shop, url, write
+from .shop import Shop, url, write
 
 NAMES = os.environ.get("CONFORMANCE_DRIVERS", "").split() or list(COMMANDS)
 COPIED = {"ack": "site:2", "wait": "20s"}

@@ -12,7 +12,7 @@ from harness import TOP, Sandbox, eventually
 from harness.webdriver import chromium
 from partitions.checker import slot
 from partitions.fleet import Fleet
-from shop import Shop, url
+from .shop import Shop, url
 
 SOURCES = Path(__file__).with_name("javascript")
 

@@ -10,7 +10,7 @@ import unittest
 from pathlib import Path
 
 from harness import TOP, Sandbox
-from shop import Shop, url, write
+from .shop import Shop, url, write
 
 PACKAGE = "Sources/Client/Python"
 

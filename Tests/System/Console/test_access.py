@@ -4,7 +4,7 @@
 import time
 from pathlib import Path
 
-from console import OPERATOR, ConsoleTest, origin, publish, token
+from .console import OPERATOR, ConsoleTest, origin, publish, token
 from harness import eventually, free_port
 from harness.webdriver import LAN_HOST
 from selenium.webdriver.common.keys import Keys

@@ -3,7 +3,7 @@
 
 from urllib.parse import quote
 
-from console import OPERATOR, ConsoleTest, token
+from .console import OPERATOR, ConsoleTest, token
 from harness import eventually
 from selenium.webdriver.common.keys import Keys
 

@@ -8,7 +8,7 @@ import time
 from datetime import datetime
 from urllib.parse import quote
 
-from console import OPERATOR, ConsoleTest, on_every_screen, token
+from .console import OPERATOR, ConsoleTest, on_every_screen, token
 from harness import eventually
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.select import Select

@@ -8,7 +8,7 @@ import shutil
 import signal
 from pathlib import Path
 
-from console import ConsoleTest
+from .console import ConsoleTest
 from harness import Server, eventually, request
 
 

@@ -11,7 +11,7 @@ import time
 import unittest
 from contextlib import contextmanager
 
-from console import OPERATOR, ConsoleTest, origin, publish, token
+from .console import OPERATOR, ConsoleTest, origin, publish, token
 from harness import eventually
 from selenium.webdriver.common.keys import Keys
 

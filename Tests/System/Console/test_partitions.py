@@ -3,7 +3,7 @@
 
 import time
 
-from console import OPERATOR, ConsoleTest, token
+from .console import OPERATOR, ConsoleTest, token
 from harness import Sandbox, eventually
 from partitions.fleet import Fleet
 

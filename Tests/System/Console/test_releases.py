@@ -5,7 +5,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from console import OPERATOR, ConsoleTest, on_every_screen, token
+from .console import OPERATOR, ConsoleTest, on_every_screen, token
 from harness import eventually, free_port
 from harness.webdriver import LAN_HOST
 from selenium.webdriver.common.keys import Keys

@@ -4,7 +4,7 @@
 import signal
 import unittest
 
-from console import OPERATOR, ConsoleTest, token
+from .console import OPERATOR, ConsoleTest, token
 from harness import eventually
 
 

@@ -6,7 +6,7 @@ import subprocess
 
 from harness import eventually
 from harness.pgcluster import Database, Fault, Replica, url_of
-from suite import StoreTest, put
+from .suite import StoreTest, put
 
 ORDERS = "scope = 'orders@site/hq'"
 # Fails two of every three transactions that insert a record. A sequence is not rolled back.

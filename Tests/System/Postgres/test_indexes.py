@@ -6,7 +6,7 @@ import sqlite3
 from contextlib import closing
 
 from harness import eventually
-from suite import OLD, StoreTest, needs_old, put
+from .suite import OLD, StoreTest, needs_old, put
 
 
 def has_bytes(host, text):

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from harness import eventually, free_port, request
 from harness.pgcluster import url_of
-from suite import StoreTest, put
+from .suite import StoreTest, put
 
 PROGRAMS = max(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda path: float(path.parent.name))
 

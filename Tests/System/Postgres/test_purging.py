@@ -2,7 +2,7 @@
 """Retention and erasure delete rows from the database."""
 
 from harness import eventually
-from suite import StoreTest, put
+from .suite import StoreTest, put
 
 
 class Purging(StoreTest):

@@ -6,7 +6,7 @@ import shlex
 
 from harness import TOP, Server, eventually
 from harness.pgcluster import Centre, url_of
-from suite import StoreTest, put
+from .suite import StoreTest, put
 
 MISSING = "store is missing or incomplete"
 MANUAL = (TOP / "Sources/Documentation/Operations/PostgreSQL.md").read_text()

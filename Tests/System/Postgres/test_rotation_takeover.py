@@ -2,7 +2,7 @@
 """The result of a key rotation when the lease holder does not return from its restart."""
 
 from harness import eventually
-from suite import StoreTest
+from .suite import StoreTest
 
 
 class RotationTakeover(StoreTest):

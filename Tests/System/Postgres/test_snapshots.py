@@ -6,7 +6,7 @@ import time
 
 from harness import Server, eventually
 from harness.pgcluster import Centre
-from suite import OLD, StoreTest, digests, needs_old, put
+from .suite import OLD, StoreTest, digests, needs_old, put
 
 
 class Snapshots(StoreTest):

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from harness import eventually
 from harness.pgcluster import Fault, url_of
-from suite import OLD, StoreTest, issues, needs_old, put
+from .suite import OLD, StoreTest, issues, needs_old, put
 
 
 class Takeover(StoreTest):

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from decimal import Decimal
 
-from table_writers import Cell
+from .table_writers import Cell
 
 
 @dataclass

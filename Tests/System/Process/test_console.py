@@ -65,7 +65,7 @@ class Console(unittest.TestCase):
     def test_files_are_embedded_and_small(self):
         self.assertEqual(self.get("/").headers["Location"], "/ui")
         size = 0
-        for file in (TOP / "Sources/Server/MeshConsole/Assets").iterdir():
+        for file in (TOP / "Sources/Server/MeshAssets/Console").iterdir():
             if file.suffix != ".ts":
                 path = "/ui" if file.name == "index.html" else f"/ui/{file.name}"
                 response = self.get(path)

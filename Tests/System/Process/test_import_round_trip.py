@@ -12,8 +12,8 @@ from decimal import Decimal
 from random import Random
 
 from harness import Mesh, Sandbox
-from table_columns import KINDS, UNCALCULATED, Value
-from table_writers import Table, write
+from .table_columns import KINDS, UNCALCULATED, Value
+from .table_writers import Table, write
 
 FIRST_SEED = int(os.environ.get("IMPORT_SEED", "0"))
 SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("IMPORT_SEEDS", "4")))

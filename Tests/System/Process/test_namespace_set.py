@@ -7,8 +7,8 @@ import subprocess
 import unittest
 
 from harness import Mesh, Sandbox, eventually
-from test_feed import put_all
-from test_retention import keys, policy
+from .test_feed import put_all
+from .test_retention import keys, policy
 
 ORDERS = ("--audience=site", "--writers=site", "--merge=log")
 

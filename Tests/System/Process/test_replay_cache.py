@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from harness import Mesh, Sandbox, eventually
 from harness.clock import FAKETIME, start_with_clock_file
-from test_shop_networks import isolated
+from .test_shop_networks import isolated
 
 ORIGIN = "http://menu.example"
 

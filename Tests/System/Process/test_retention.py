@@ -12,7 +12,7 @@ from contextlib import closing
 from pathlib import Path
 
 from harness import Mesh, Sandbox, Server, eventually
-from test_feed import Consumer, lines, put_all
+from .test_feed import Consumer, lines, put_all
 
 
 def keys(server, namespace, site="s1"):

@@ -10,8 +10,8 @@ from pathlib import Path
 from socketserver import UnixStreamServer
 
 from harness import eventually
-from test_key_directory import Keys
-from test_retention import keys, policy
+from .test_key_directory import Keys
+from .test_retention import keys, policy
 
 
 def large_rotation(mesh, approvals):

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from harness import Sandbox, Server, eventually
 from partitions.fleet import Fleet, linked_centres
-from test_assessment import Case
-from test_partitions import HIGH
+from .test_assessment import Case
+from .test_partitions import HIGH
 
 OLD = os.environ.get("HOLDFAST_OLD_BIN")
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Where Tests/System/Brokers/run installs the versions that are newer than Debian's."""
+"""Where tools/pytest installs the versions that are newer than Debian's."""
 
 from harness import TOP
 

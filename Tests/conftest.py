@@ -1,0 +1,125 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The levels, isolation and fixtures of all Python tests. README.md describes them."""
+
+import faulthandler
+import os
+import signal
+import subprocess
+import unittest
+from contextlib import nullcontext, suppress
+
+import pytest
+from harness import BIN, TOP, Mesh, Sandbox, needs
+from harness.namespaces import can_isolate, isolated
+from harness.releases import RELEASE_VARIABLE
+
+CLEAN_UP_SECONDS = 120
+TERMINAL = pytest.StashKey[int]()
+
+
+def pytest_addoption(parser):
+    parser.addoption("--release", action="store_true", help="add the release tests and long variants; fail on a skip")
+
+
+def pytest_configure(config):
+    config.stash[TERMINAL] = os.dup(2)
+    os.environ["HOLDFAST_BIN"] = os.environ["LAB_BIN"] = str(BIN)
+    if config.option.release:
+        os.environ[RELEASE_VARIABLE] = "1"
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_sessionstart(session):
+    config = session.config
+    if hasattr(config, "workerinput"):
+        return
+    if not config.option.collectonly and not (BIN / "meshd").exists():
+        raise pytest.UsageError(f"{BIN} has no meshd: run tools/build, or set HOLDFAST_BIN")
+    if config.option.markexpr != "smoke":
+        paths = [(config.invocation_params.dir / name.partition("::")[0]).resolve() for name in config.args]
+        try:
+            needs.install(paths, release=config.option.release and not config.option.collectonly)
+        except subprocess.CalledProcessError as error:
+            raise pytest.UsageError(f"cannot install what the tests need: {error}") from error
+
+
+def pytest_report_header():
+    return f"programs: {BIN}"
+
+
+def pytest_ignore_collect(collection_path, config):
+    """The smoke level imports only its own modules, because it does not install what the others import."""
+    if config.option.markexpr == "smoke" and collection_path.match("test_*.py"):
+        return "mark.smoke" not in collection_path.read_text() or None
+
+
+def pytest_collection_modifyitems(config, items):
+    if not config.option.release:
+        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("release")])
+        items[:] = [item for item in items if not item.get_closest_marker("release")]
+    items.sort(key=lambda item: not item.get_closest_marker("early"))
+    for item in items:
+        if item.get_closest_marker("root") and not can_isolate():
+            item.add_marker(pytest.mark.skip(reason="needs root, with the right to create namespaces"))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item):
+    report = yield
+    # No package can add multicast routing to a kernel.
+    if item.config.option.release and report.skipped and "does not route multicast" not in str(report.longrepr):
+        report.outcome = "failed"
+        report.longrepr = f"--release allows no skip: {report.longrepr}"
+    return report
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_timeout_set_timer(item, settings):
+    """A timeout is an exception, after which a test may hang again. The run then ends with every thread's stack."""
+    faulthandler.dump_traceback_later(settings.timeout + CLEAN_UP_SECONDS, exit=True, file=item.config.stash[TERMINAL])
+
+
+def pytest_runtest_logfinish():
+    faulthandler.cancel_dump_traceback_later()
+
+
+def pytest_enter_pdb():
+    faulthandler.cancel_dump_traceback_later()
+
+
+@pytest.fixture(scope="module", autouse=True)
+def module_environment(request):
+    with isolated() if can_isolate() and not request.node.get_closest_marker("online") else nullcontext():
+        yield
+        # pytest does not undo unittest.enterModuleContext.
+        unittest.doModuleCleanups()
+
+
+@pytest.fixture
+def sandbox():
+    with Sandbox() as sandbox:
+        yield sandbox
+
+
+@pytest.fixture
+def mesh(sandbox):
+    return Mesh(sandbox)
+
+
+@pytest.fixture
+def command():
+    """Runs a command from the top of the repository, and fails unless it exits with 0. pytest captures its output."""
+
+    def run(*words):
+        words = [str(word) for word in words]
+        process = subprocess.Popen(words, cwd=TOP, stdin=subprocess.DEVNULL, process_group=0)
+        try:
+            status = process.wait()
+        finally:
+            # After a timeout, SIGTERM lets the command stop its servers.
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGTERM)
+            process.wait(CLEAN_UP_SECONDS / 2)
+        assert status == 0, f"{' '.join(words)} exited {status}"
+
+    return run

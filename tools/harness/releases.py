@@ -1,0 +1,19 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The programs of earlier releases, and whether the tests run at the release level."""
+
+import os
+import subprocess
+from pathlib import Path
+
+from .sandbox import TOP
+
+RELEASE_VARIABLE: str = "HOLDFAST_RELEASE_CHECK"
+
+
+def is_release_check() -> bool:
+    return RELEASE_VARIABLE in os.environ
+
+
+def old_programs(commit: str) -> Path:
+    """The first call downloads and compiles, so a commit that a test uses must be in Tests/needs.toml."""
+    return Path(subprocess.check_output([TOP / "Tests/Compatibility/build-release", commit], text=True).strip())
