@@ -2,17 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 import PackageDescription
 
-// Sources/README.md describes the layers and their targets. A layer uses only those above it here,
-// and the three that hold programs do not use each other.
+// Sources/README.md describes the layers and their targets. A layer uses only those above it here.
 
 typealias Needs = [Target.Dependency]
-
-// tools/build sets this in the release build. The tests then run on the programs that are packaged,
-// and need no build of their own.
-let isTestable: Bool = Context.environment["HOLDFAST_TESTABLE"] == "1"
-// A change of traits recompiles every module. This variable has the effect of the trait Postgres
-// and recompiles only meshd, so tools/build makes both packages from one build.
-let addsPostgres: Bool = Context.environment["HOLDFAST_POSTGRES"] == "1"
 
 let features: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
@@ -28,38 +20,36 @@ let features: [SwiftSetting] = [
 #else
     let workarounds: [String] = []
 #endif
+// A debug build of whole modules takes about half as long as one in batches of files.
+let wholeModules: [String] = [
+    "-whole-module-optimization", "-no-emit-module-separately-wmo", "-disable-batch-mode",
+    "-num-threads", "2",
+]
 let settings: [SwiftSetting] =
-    features + (isTestable ? [.unsafeFlags(["-enable-testing"] + workarounds)] : [])
-let unoptimised: [SwiftSetting] = isTestable ? [.unsafeFlags(["-Onone"])] : []
-let postgresDefine: [SwiftSetting] = addsPostgres ? [.define("Postgres")] : []
+    features + [
+        .unsafeFlags(workarounds, .when(configuration: .release)),
+        .unsafeFlags(wholeModules, .when(platforms: [.linux], configuration: .debug)),
+    ]
 
 /// Declares the targets in the subfolders of one folder.
 struct Layer {
     let folder: String
 
-    func library(
-        _ name: String, _ needs: Needs = [], exclude: [String] = [], embed: [String] = []
-    ) -> Target {
-        .target(
-            name: name, dependencies: needs, path: "\(folder)/\(name)", exclude: exclude,
-            resources: embed.isEmpty ? nil : embed.map { .embedInCode($0) }, swiftSettings: settings
-        )
+    func library(_ name: String, _ needs: Needs = []) -> Target {
+        .target(name: name, dependencies: needs, path: "\(folder)/\(name)", swiftSettings: settings)
     }
 
     /// A program binds its symbols at the start, so their addresses are read-only (full RELRO).
-    func program(_ name: String, _ needs: Needs, with more: [SwiftSetting] = []) -> Target {
+    func program(_ name: String, _ needs: Needs) -> Target {
         .executableTarget(
-            name: name, dependencies: needs, path: "\(folder)/\(name)",
-            swiftSettings: settings + more,
+            name: name, dependencies: needs, path: "\(folder)/\(name)", swiftSettings: settings,
             linkerSettings: [.unsafeFlags(["-Xlinker", "-z", "-Xlinker", "now"])])
     }
 
-    func tests(
-        _ name: String, _ needs: Needs, exclude: [String] = [], with more: [SwiftSetting] = []
-    ) -> Target {
+    func tests(_ name: String, _ needs: Needs, exclude: [String] = []) -> Target {
         .testTarget(
             name: name, dependencies: needs, path: "\(folder)/\(name)", exclude: exclude,
-            swiftSettings: settings + unoptimised + more)
+            swiftSettings: settings)
     }
 
     func shim(_ name: String, links: [String] = []) -> Target {
@@ -83,9 +73,7 @@ let signals: Needs = [.product(name: "UnixSignals", package: "swift-service-life
 let ssl: Needs = [
     .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"]))
 ]
-let postgres: Needs = [
-    .target(name: "MeshPostgres", condition: addsPostgres ? nil : .when(traits: ["Postgres"]))
-]
+let postgres: Needs = [.target(name: "MeshDaemonPostgres", condition: .when(traits: ["Postgres"]))]
 
 // Each group of our own modules includes the one before it.
 let crypto: Needs = ["MeshCore", "MeshCrypto"]
@@ -115,7 +103,7 @@ var targets: [Target] = [
     system.shim("CStatx"),
     system.shim("CRE2", links: ["re2"]),
     system.shim("CICU", links: ["icui18n", "icuuc"]),
-    // It replaces a function of libc, so only programs may depend on it.
+    // It replaces a function of libc, so no library product may depend on it.
     system.shim("CDispatchGuard"),
     system.library("MeshBasics"),
     system.library("MeshProcess", basics),
@@ -158,39 +146,11 @@ targets += [
     storage.library("MeshSchema4", list(store, basics, ["MeshContent", "MeshSQLite"], sqlite)),
 ]
 
-let scriptModules: [String] = [
-    "directory", "downloads", "errors", "failover", "fallback", "feed", "index", "indexeddb",
-    "live", "options", "ordering", "outbox", "paths", "queue", "reads", "site", "subscription",
-    "tasks", "transport", "values", "verdicts", "views", "writes",
-]
-let scriptResources: [Resource] = scriptModules.map { .embedInCode("src/\($0).js") }
 let client = Layer(folder: "Sources/Client")
 targets += [
     client.library("MeshAPI"),
-    .target(
-        name: "MeshClientScript", path: "Sources/Client/JavaScript",
-        exclude: ["node", "types", "tsconfig.json"], resources: scriptResources,
-        swiftSettings: settings),
     client.library(
         "MeshClient", list(basics, ["MeshAPI", "MeshTLS"], nio("Core", "Posix", "HTTP1"))),
-]
-
-let consoleAssets: [String] = [
-    "index.html", "icon.svg", "console.css", "editor.css", "pairing.css", "release.css",
-    "table.css", "access.js", "api.js", "audit.js", "cells.js", "chart.js", "columns.js",
-    "conflicts.js", "connectors.js", "content.js", "counter.js", "data.js", "diagnosis.js",
-    "dom.js", "draft.js", "editor.js", "events.js", "field-inputs.js", "file.js", "filters.js",
-    "fleet.js", "format.js", "grid.js", "issues.js", "json.js", "listing.js", "live.js", "main.js",
-    "merge.js", "page-link.js", "page.js", "pairing.js", "record-form.js", "record-store.js",
-    "record.js", "release.js", "session.js", "sign-in.js", "site.js", "sites.js", "sql.js",
-    "summary.js", "table-address.js", "table-notices.js", "table-source.js", "table.js",
-    "token-storage.js", "toolbar.js", "topology.js", "typed.js", "unsaved.js", "values.js",
-    "versions.js", "widgets.js",
-]
-
-let shopPage: [String] = [
-    "index.html", "shop.css", "site.js", "catalogue.js", "till.js", "receipts.js", "view.js",
-    "worker.js", "demo.js", "demo.css",
 ]
 
 let server = Layer(folder: "Sources/Server")
@@ -205,31 +165,31 @@ targets += [
             ["MeshSQLite", "MeshIndex", "MeshContentStore", "MeshIdentity"],
             ["MeshAPI", "MeshRuntime", "MeshTransport", "MeshProcess"], basics, logging,
             nio("Core", "Posix"))),
-    server.library(
-        "MeshConsole", exclude: ["Assets/types.d.ts"], embed: consoleAssets.map { "Assets/" + $0 }),
+    .target(name: "MeshAssets", path: "Sources/Server/MeshAssets", exclude: ["Console", "Shop"]),
     server.library(
         "MeshHTTP",
         list(
-            records, ["MeshContent", "MeshQuery", "Mesh", "MeshAPI", "MeshConsole", "CQRCode"],
-            ["MeshHTTPServer", "MeshTLS", "MeshX509", "MeshClientScript"], basics, logging,
+            records, ["MeshContent", "MeshQuery", "Mesh", "MeshAPI", "MeshAssets", "CQRCode"],
+            ["MeshHTTPServer", "MeshTLS", "MeshX509"], basics, logging,
             nio("Core", "HTTP1"))),
     server.library(
-        "MeshExampleShop", embed: shopPage.map { "Page/" + $0 } + ["products.json", "picture.svg"]),
-    server.program(
-        "meshd",
+        "MeshDaemon",
         list(
             store, ["Mesh", "MeshHTTP", "MeshClient", "MeshSQLite", "MeshIdentity", "MeshSetup"],
             ["MeshTLS", "MeshProcess", "CDispatchGuard"],
-            ["MeshContent", "MeshHTTPServer", "MeshExampleShop"], nio("Core", "Posix", "HTTP1"),
-            postgres, arguments, logging, signals, basics, ["MeshYAML"]), with: postgresDefine),
+            ["MeshContent", "MeshHTTPServer"], nio("Core", "Posix", "HTTP1"),
+            arguments, logging, signals, basics, ["MeshYAML"])),
+    server.library(
+        "MeshDaemonPostgres",
+        list(["Mesh", "MeshDaemon", "MeshHTTP", "MeshPostgres", "MeshStore"], logging)),
 ]
 
 let cli = Layer(folder: "Sources/CLI")
 targets += [
     cli.library("MeshTable", ["MeshCore"]),
     cli.library("MeshTableIO", ["MeshBasics", "MeshTable", "CExpat", "CZip", "CZlib"]),
-    cli.program(
-        "meshctl",
+    cli.library(
+        "MeshCLI",
         list(
             store, ["MeshBackup", "MeshContent", "MeshDiscovery", "MeshQuery"],
             ["MeshSQLite", "MeshIdentity", "MeshSetup", "MeshSchema4", "MeshAPI", "MeshClient"],
@@ -248,6 +208,16 @@ targets += [
             nio("Core", "Posix", "HTTP1", "TLS"))),
 ]
 
+let programs = Layer(folder: "Sources/Programs")
+let combined: Needs = ["MeshDaemon", "MeshCLI", "MeshProcess"]
+targets += [
+    programs.program("meshd", list(["MeshDaemon"], postgres)),
+    programs.program("meshctl", ["MeshCLI"]),
+    // A package installs one of these under both names, because the two share most of their code.
+    programs.program("holdfast", combined),
+    programs.program("holdfast-postgres", list(combined, ["MeshDaemonPostgres"])),
+]
+
 // Nothing below is part of a product.
 
 let simulation = Layer(folder: "Tests/Simulation")
@@ -259,18 +229,20 @@ targets += [
     simulation.library("MeshSimulator", list(node, ["MeshOracle"], sqlite)),
     simulation.program("meshsim", list(["MeshSimulator", "MeshOracle", "MeshCrypto"], arguments)),
     support.library("MeshTesting", list(store, ["MeshSQLite"], sqlite)),
+    support.program("tls-tests", ["MeshX509"]),
     support.program("conformance-driver", ["MeshClient"]),
     support.program("evilpeer", list(store, protocols, ["MeshTransport"], nio("Core", "Posix"))),
     Layer(folder: "tools/benchmarks").program(
         "meshbench", list(node, ["Mesh", "MeshTransport"], sqlite, nio("Core", "Posix"))),
-    Layer(folder: "Tests/System").tests(
-        "ProgramTests", list(["meshd", "meshctl", "evilpeer", "Mesh", "MeshClient"], logging)),
 ]
 
 let unit = Layer(folder: "Tests/Unit")
 let fixtures: Needs = store + ["MeshTesting"]
 targets += [
     unit.tests("MeshBasicsTests", ["MeshBasics", "MeshProcess"]),
+    unit.tests(
+        "LibraryTests",
+        list(["meshd", "meshctl", "MeshCLI", "Mesh", "MeshClient", "MeshProcess"], basics, logging)),
     unit.tests("MeshCoreTests", ["MeshCore"]),
     unit.tests("MeshQueryTests", ["MeshCore", "MeshQuery"]),
     unit.tests("MeshBackupTests", ["MeshBackup"]),
@@ -285,8 +257,7 @@ targets += [
     unit.tests("MeshStoreTests", list(fixtures, ["MeshSQLite", "MeshContentStore"], sqlite)),
     unit.tests(
         "MeshRulesTests",
-        list(fixtures, ["MeshSQLite", "MeshOracle", "MeshIndex", "MeshQuery"], postgres),
-        with: postgresDefine),
+        list(fixtures, ["MeshSQLite", "MeshOracle", "MeshIndex", "MeshQuery", "MeshPostgres"])),
     unit.tests("MeshEngineTests", list(fixtures, protocols, ["MeshEngine", "MeshHealth"])),
     unit.tests("MeshRuntimeTests", list(fixtures, protocols, ["MeshEngine", "MeshRuntime"])),
     unit.tests("MeshSimulatorTests", list(crypto, ["MeshOracle", "MeshSimulator"])),
@@ -297,7 +268,7 @@ targets += [
         "MeshTransportTests",
         list(fixtures, ["MeshLink", "MeshTransport", "Mesh"], logging, nio("Core", "Posix"))),
     unit.tests(
-        "VectorTests", list(fixtures, protocols, ["MeshContent", "MeshAPI", "Mesh", "MeshX509"]),
+        "VectorTests", list(fixtures, protocols, ["MeshContent", "MeshAPI", "Mesh"]),
         exclude: ["Vectors"]),
 ]
 
@@ -326,5 +297,6 @@ let package = Package(
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
     ],
     targets: targets,
-    swiftLanguageModes: [.v6]
+    swiftLanguageModes: [.v6],
+    cLanguageStandard: .gnu2x
 )

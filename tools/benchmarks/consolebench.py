@@ -178,7 +178,7 @@ def main() -> None:
     parts = {"fleet": measure_fleet, "table": measure_table}
     if not set(sys.argv[1:]) <= set(parts):
         sys.exit(__doc__)
-    assets = (TOP / "Sources/Server/MeshConsole/Assets").iterdir()
+    assets = (TOP / "Sources/Server/MeshAssets/Console").iterdir()
     figures = {
         "load_before": os.getloadavg()[0],
         "assets_gzip_bytes": sum(len(gzip.compress(file.read_bytes())) for file in assets if file.suffix != ".ts"),

@@ -7,6 +7,8 @@ let package = Package(
     dependencies: [.package(url: Context.environment["HOLDFAST_URL"] ?? "", from: "0.2.0")],
     targets: [
         .executableTarget(
-            name: "consumer", dependencies: [.product(name: "MeshClient", package: "holdfast")])
+            name: "consumer", dependencies: [.product(name: "MeshClient", package: "holdfast")]),
+        .executableTarget(
+            name: "embedder", dependencies: [.product(name: "Mesh", package: "holdfast")]),
     ]
 )

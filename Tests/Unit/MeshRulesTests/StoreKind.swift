@@ -2,14 +2,11 @@
 
 import Foundation
 import MeshCrypto
+import MeshPostgres
 import MeshSQLite
 import MeshStore
 import MeshTesting
 import MeshTrust
-
-#if Postgres
-    import MeshPostgres
-#endif
 
 /// The adapters of the port. Another one is a case here; no test changes for it.
 enum StoreKind: String, CaseIterable, Sendable {
@@ -38,15 +35,11 @@ enum StoreKind: String, CaseIterable, Sendable {
                 path: mesh.path(identity),
                 trust: TrustDirectory(root: mesh.root, own: identity.certificate), seal: seal)
         case .postgres, .sealedPostgres:
-            #if Postgres
-                try PostgresRecords(
-                    PostgresSettings(
-                        url: Self.postgresURL ?? "", passwordFile: nil,
-                        store: .random(in: 1..<Int.max), leaseSeconds: 300),
-                    identity: identity, seal: seal)
-            #else
-                throw StoreError.unusable("these tests were built without the trait Postgres")
-            #endif
+            try PostgresRecords(
+                PostgresSettings(
+                    url: Self.postgresURL ?? "", passwordFile: nil,
+                    store: .random(in: 1..<Int.max), leaseSeconds: 300),
+                identity: identity, seal: seal)
         }
     }
 
@@ -59,12 +52,10 @@ enum StoreKind: String, CaseIterable, Sendable {
             records: records,
             notes: SQLiteNotes(path: mesh.path(identity) + "-notes"), identity: identity, lock: nil,
             seal: seal, wallMilliseconds: { 1_700_000_000_000 })
-        #if Postgres
-            // The overlay is independent of encryption, so one kind covers both.
-            if self == .sealedPostgres, let postgres = records as? PostgresRecords {
-                try postgres.resetOverlay(isActive: true)
-            }
-        #endif
+        // The overlay is independent of encryption, so one kind covers both.
+        if self == .sealedPostgres, let postgres = records as? PostgresRecords {
+            try postgres.resetOverlay(isActive: true)
+        }
         return store
     }
 }

@@ -18,6 +18,7 @@ _USES: Mapping[str, frozenset[str]] = {
     "Server": frozenset({"Core", "Storage", "Client", "NIO", "Logging", "ArgumentParser", "UnixSignals"}),
     "CLI": frozenset({"Core", "Storage", "Client", "ArgumentParser"}),
     "Bridge": frozenset({"Core", "Client", "NIO", "ArgumentParser", "UnixSignals"}),
+    "Programs": frozenset({"Server", "CLI"}),
     "Simulation": frozenset({"Core", "Storage", "Server"}),
 }
 
@@ -42,13 +43,13 @@ _EXCLUDED: Mapping[str, frozenset[str]] = {
     "MeshTable": _TOOLCHAIN | {"System", "Storage", "Client", "ArgumentParser"},
     "MeshTransport": frozenset({"Storage", "MeshReplication"}) | _PROTOCOLS - {"MeshLink"},
     "Mesh": frozenset({"ArgumentParser"}),
-    "meshd": frozenset({"MeshEngine", "MeshTransport"}),
+    "MeshDaemon": frozenset({"MeshEngine", "MeshTransport"}),
 }
 
 # Modules that only some files may import, so that the others run on any store and without broker libraries.
 _IMPORTERS: Mapping[str, tuple[str, ...]] = {
-    "MeshSQLite": ("Mesh/DefaultStorage", "meshd/", "meshctl/Backup/", "MeshSchema4/", "MeshSimulator/"),
-    "MeshPostgres": ("meshd/StoreChoice",),
+    "MeshSQLite": ("Mesh/DefaultStorage", "MeshDaemon/", "MeshCLI/Backup/", "MeshSchema4/", "MeshSimulator/"),
+    "MeshPostgres": ("MeshDaemonPostgres/",),
     "MeshSQL": ("MeshSQLite/", "MeshIndex/", "MeshSchema4/"),
     "CSQLite": ("MeshSQL/", "MeshSQLite/", "MeshIndex/", "MeshSchema4/", "MeshSimulator/"),
     # These also build on Apple platforms, which have no FoundationEssentials.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshAPI
-internal import MeshConsole
 internal import MeshHTTPServer
 internal import NIOCore
 internal import NIOHTTP1
@@ -25,7 +24,7 @@ enum ConsoleResource {
     ]
 
     private static let files: [String: (tag: String, response: Response)] = Dictionary(
-        uniqueKeysWithValues: ConsoleAssets.all.map { name, bytes in
+        uniqueKeysWithValues: EmbeddedFiles.console.map { name, bytes in
             let tag = entityTag(of: bytes)
             let headers: Fields = [
                 .contentType: FileMediaType.of(name) ?? "application/octet-stream",

@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import FoundationEssentials
+import Glibc
+import MeshBasics
+import MeshClient
+internal import MeshIdentity
+import MeshProcess
+import MeshSetup
+
+/// Runs `meshctl` with the arguments of this process.
+package func runMeshctl() async { await Meshctl.main() }
+
+/// The root of the administrator's commands.
+struct Meshctl: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "meshctl", abstract: "Manage a Holdfast mesh and its data.",
+        discussion: """
+            Connects to the server on this host through its admin socket, or to another server \
+            with --url or --context. Run 'meshctl help COMMAND' for options and examples.
+
+            Exit codes: 0 success, 1 error, 2 degraded, behind or partial, 3 blocked, 4 not found, 64 usage \
+            error, 69 server unreachable or locked.
+            """,
+        version: "0.4.0",
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Setup",
+                subcommands: [
+                    Init.self, MeshCommand.self, TicketCommand.self, Join.self, Approve.self,
+                ]),
+            CommandGroup(
+                name: "Data",
+                subcommands: [
+                    NamespaceCommand.self, Put.self, Get.self, Delete.self, FileCommand.self,
+                    IncrementCommand.self,
+                    PatchCommand.self, List.self, Watch.self, Conflicts.self, RightsCommand.self,
+                    Import.self,
+                    Export.self, ContentCommand.self,
+                    Erase.self, Erasures.self,
+                ]),
+            CommandGroup(
+                name: "Query",
+                subcommands: [
+                    IndexCommand.self, QueryCommand.self, SQLCommand.self, StatementCommand.self,
+                ]),
+            CommandGroup(
+                name: "Monitoring",
+                subcommands: [
+                    Status.self, Peers.self, Sites.self, Check.self, Why.self, Discovery.self,
+                    Ask.self, DigestCommand.self, UICommand.self, BridgeCommand.self,
+                ]),
+            CommandGroup(
+                name: "Maintenance",
+                subcommands: [
+                    Sync.self, Replace.self, Leave.self, SiteCommand.self, Migrate.self,
+                    Downgrade.self,
+                ]),
+            CommandGroup(name: "Backup", subcommands: [BackupCommand.self, RestoreCommand.self]),
+            CommandGroup(name: "Fleet", subcommands: [GroupCommand.self, SeedsCommand.self]),
+            CommandGroup(name: "Scaling", subcommands: [PartitionCommand.self]),
+            CommandGroup(
+                name: "Security",
+                subcommands: [
+                    TokenCommand.self, SessionCommand.self, Revoke.self, TrustCommand.self,
+                    KeysCommand.self,
+                    Unlock.self,
+                ]),
+            CommandGroup(name: "Shell", subcommands: [ContextCommand.self, Completion.self]),
+        ])
+
+    /// The command line. A negative amount would be taken for an option: it goes behind `--`.
+    private static var words: [String] {
+        let words = Array(CommandLine.arguments.dropFirst())
+        guard words.first == "increment", !words.contains("--"),
+            let index = words.lastIndex(where: { $0.hasPrefix("-") && Int64($0) != nil })
+        else { return words }
+        var rest = words[(index + 1)...]
+        while let option = rest.popFirst() {
+            // Of a number before another word nobody knows whether it is the key.
+            guard option.hasPrefix("--") else { return words }
+            if !["--floor", "--retry"].contains(option), !option.contains("=") {
+                _ = rest.popFirst()
+            }
+        }
+        return words[..<index] + words[(index + 1)...] + ["--", words[index]]
+    }
+
+    static func main() async {
+        // A reader that goes away (a pager, head) ends us quietly.
+        signal(SIGPIPE, SIG_DFL)
+        MemoryDumps.forbid()
+        Glibc.exit(PartialResponses.exitCode(replacing: await runCommand()))
+    }
+
+    /// - Returns: the exit code that the command chose.
+    private static func runCommand() async -> Int32 {
+        do {
+            var command = try parseAsRoot(words)
+            let check: KeyCheck? = try (command as? any KeyedCommand).flatMap(KeyCheck.init)
+            try await check?.run()
+            if var asynchronous = command as? any AsyncParsableCommand {
+                try await asynchronous.run()
+            } else {
+                try command.run()
+            }
+            return 0
+        } catch let code as ExitCode {
+            return code.rawValue
+        } catch {
+            guard let failure = Failure(of: error) else { exit(withError: error) }
+            Console.complain(failure.message)
+            return failure.code
+        }
+    }
+}
+
+/// Why a command came to nothing, with its exit code.
+struct Failure: Error {
+    let code: Int32
+    let message: String
+
+    init(_ message: String, code: Int32 = 1) {
+        self.message = message
+        self.code = code
+    }
+
+    /// What an error says to a person; nil for one of the command line itself.
+    init?(of error: any Error) {
+        switch error {
+        case let problem as Problem where problem.code == ErrorCode.locked.rawValue:
+            // Scripts know this exit code from releases in which a locked server did not listen.
+            self.init(problem.detail, code: 69)
+        case let problem as Problem:
+            self.init(
+                problem.detail, code: problem.status == 404 ? 4 : problem.status == 507 ? 3 : 1)
+        case ClientError.unreachable(let why):
+            self.init(
+                "cannot reach the server: \(why) (check that meshd is running, or select a server with --data, --url or --context)",
+                code: 69)
+        case ClientError.noTLS(let why): self.init(why)
+        case ClientError.unexpected(let why):
+            self.init("unexpected response; check that the address is a Holdfast server: \(why)")
+        case let error as SetupError: self.init(error.description)
+        case let failure as Failure: self = failure
+        case let error as SystemError:
+            let reason: String =
+                error.isMissingFile ? "is missing" : "cannot be used: \(error.cause)"
+            self.init("\(error.subject) \(reason)")
+        case let error as CocoaError:
+            guard let file = error.filePath ?? error.url?.path else { return nil }
+            let isMissing = [.fileNoSuchFile, .fileReadNoSuchFile].contains(error.code)
+            self.init(
+                "\(file) \(isMissing ? "is missing" : "cannot be used: \(causeOfFileError(error))")"
+            )
+        default: return nil
+        }
+    }
+}
+
+/// Prints a script for a shell's completion.
+struct Completion: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Print a shell completion script.",
+        discussion: """
+            Example:
+              meshctl completion bash > meshctl.bash
+            """)
+
+    @Argument(help: "bash, zsh or fish.") var shell: String
+
+    func run() throws {
+        guard let kind = CompletionShell(rawValue: shell) else {
+            throw ValidationError("unsupported shell '\(shell)'; use bash, zsh or fish")
+        }
+        Console.write(Array(Meshctl.completionScript(for: kind).utf8) + [10])
+    }
+}

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshClient
+import MeshSetup
+import NIOCore
+
+/// `meshd --dev --example shop`: a centre and two shops with a kiosk page, and switches for faults.
+struct ShopExample {
+    /// The settings that the example chooses itself.
+    static let reservedSettings: [String] = ["mesh.proxy", "content.open"]
+
+    /// The centre comes first.
+    let nodes: [DevNode]
+    let directory: DevDirectory
+    let summary: String
+
+    private var shops: [String] {
+        nodes.dropFirst().reduce(into: []) { if $0.last != $1.site { $0.append($1.site) } }
+    }
+
+    func run() async throws {
+        report("starting a centre and \(shops.count) shops")
+        let office = HeadOffice(
+            centre: nodes[0].admin(), directory: directory, assets: try ShopAssets())
+        let network = DevNetwork(nodes: nodes)
+        try await withThrowingTaskGroup(of: Void.self) { tasks in
+            var routed: [DevNode] = nodes
+            for site in Set(nodes.map(\.site)) {
+                let proxy: DevNetwork.Proxy = try await DevNetwork.bind()
+                tasks.addTask { try await network.serve(proxy, for: site) }
+                let port: Int = proxy.channel.localAddress?.port ?? 0
+                for index in nodes.indices where nodes[index].site == site {
+                    routed[index].source.flags["mesh.proxy"] = "http://127.0.0.1:\(port)"
+                    routed[index].source.flags["content.open"] = "true"
+                }
+            }
+            for shop in shops {
+                let servers: [NodeClient] = nodes.filter { $0.site == shop }
+                    .map { $0.admin(patience: .seconds(2)) }
+                tasks.addTask { try await StockReporter(shop: shop, servers: servers).run() }
+            }
+            let supervisor = DevSupervisor(nodes: routed, layout: .shop)
+            let controls = ShopControls(
+                port: try controlPort(), supervisor: supervisor, network: network, office: office)
+            tasks.addTask { try await controls.serve() }
+            tasks.addTask { try await supervisor.run { try await open(office, controls) } }
+            try await tasks.next()
+            tasks.cancelAll()
+        }
+    }
+
+    /// Prefers the same port at every start, so that a link stays valid with `--data`.
+    private func controlPort() throws -> Int {
+        let any = Listener(setting: "--example", host: "127.0.0.1", port: 0)
+        return try ((try? any.on(port: nodes[0].http.port - 1).probe()) ?? any.probe()).port
+    }
+
+    /// Fills the mesh, and returns the text to print once every server can serve a kiosk.
+    private func open(_ office: HeadOffice, _ controls: ShopControls) async throws -> String {
+        try await office.publishPage()
+        try await office.loadCatalogue()
+        for shop in shops {
+            try await office.deliverStock(to: shop)
+            controls.accept(try await office.token(for: shop), of: shop)
+        }
+        let deadline: ContinuousClock.Instant = .now + .seconds(120)
+        for node in nodes.dropFirst() {
+            let server: NodeClient = node.admin()
+            while let reason = try await Self.unreadiness(of: server) {
+                guard .now < deadline else { throw SetupError("\(node.name): \(reason)") }
+                try await Task.sleep(for: .milliseconds(200))
+            }
+        }
+        try await office.scheduleOffer(in: 120)
+        return """
+            \(summary)To change the page, edit its files and run:
+
+              meshctl content publish \(HeadOffice.channel) \(office.pageFolder) --context dev
+
+            Open the shop:
+
+              \(shops.compactMap(controls.kioskLink).first ?? "")
+
+
+            """
+    }
+
+    private static func unreadiness(of server: NodeClient) async throws -> String? {
+        if let reason = try await server.unreadiness() { return reason }
+        let channels: [ChannelView] = try await server.content().channels
+        guard channels.contains(where: { $0.channel == HeadOffice.channel && $0.own.active != nil })
+        else { return "the page has not arrived" }
+        guard try await server.tokens().tokens.contains(where: { $0.name == HeadOffice.tokenName })
+        else { return "the kiosk's token has not arrived" }
+        let reports: [RecordView] = try await server.list("availability").records
+        return reports.count < 2 ? "the stock of both shops has not arrived" : nil
+    }
+}

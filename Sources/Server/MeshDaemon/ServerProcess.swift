@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import Glibc
+import Logging
+import Mesh
+import MeshHTTP
+import MeshProcess
+import MeshSQLite
+import MeshSetup
+import MeshStore
+import UnixSignals
+
+/// Runs one server in this process, from unlocking to shutdown or reload.
+struct ServerProcess {
+    /// With a terminal, SIGHUP means that the terminal closed and ends the process.
+    static var isReloadable: Bool { isatty(STDIN_FILENO) == 0 }
+
+    let source: SettingsSource
+    let settings: Settings
+
+    /// - Parameter ready: called once every port is open.
+    func run(ready: @escaping @Sendable () -> Void = {}) async throws {
+        let (levels, isJSON, journal) = (settings.logLevels, settings.isJSONLog, Journal())
+        LoggingSystem.bootstrap { _ in LineLogHandler(levels, isJSON: isJSON, journal: journal) }
+        defer { LogWriter.flush() }
+        raiseFileLimit()
+        // Until the services handle signals. PID 1 of a container ignores one without a handler,
+        // and a locked server may wait here for days.
+        EndRequests.exitImmediately()
+        if let ticket = settings.joinTicket {
+            try FirstJoin.joinIfNew(settings.mesh.directory, ticket: ticket)
+        }
+        // Before the identity is read: its files give no useful error in an older format.
+        try settings.mesh.directory.checkDatabase()
+        let claim = ServerClaim(
+            directory: settings.mesh.dataDirectory, ports: Listener.all(in: settings).map(\.port))
+        defer { withExtendedLifetime(claim) {} }
+        try await serve(ready: ready)
+    }
+
+    /// Links, apps and files share the descriptors; the usual 1,024 are not the system's own limit.
+    private func raiseFileLimit() {
+        var limit = rlimit()
+        guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return }
+        limit.rlim_cur = limit.rlim_max
+        setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
+    }
+
+    private func serve(ready: @escaping @Sendable () -> Void) async throws {
+        let logger = Logger(label: "mesh")
+        let inherited: Result<OpenSockets, any Error> = Result { try OpenSockets() }
+        try settings.store.removeIfDeparted(settings.mesh, logger: logger)
+        let key = try await Unlocking.key(
+            settings.mesh, known: KeyHandover.take(), logger: logger
+        ) {
+            StandardStream.errors.write(
+                "meshd: locked; waiting for a server that holds the encryption key\n".utf8)
+            Supervisor.tellWaiting("locked: waiting for the encryption key")
+        } whileLocked: { [api = settings.api] lock in
+            await LockedAPIServer(lock: lock, configuration: api, logger: logger).run()
+        }
+        let node = try await settings.store.open(
+            settings.mesh, api: settings.api, key: key, logger: logger)
+        var configuration = settings.api
+        configuration.logTail = { LogTail.all }
+        let api = APIServer(node: node, configuration: configuration, logger: logger)
+        let readiness = Readiness(expected: 1 + api.endpoints) {
+            ready()
+            report("ready")
+            Supervisor.tellReady()
+        }
+        let service = NodeService(
+            node: node, api: api, readiness: readiness, endRequests: try EndRequests.listen())
+        let watch = Supervisor.watch {
+            await node.control.pingEngine()
+            return node.disk.stallDuration
+        }
+        let reloading =
+            Self.isReloadable
+            ? Task { [source] in await Self.hearReloads(of: node, logger, source) } : nil
+        defer {
+            watch?.cancel()
+            reloading?.cancel()
+        }
+        try await service.run()
+        try settings.store.removeIfDeparted(settings.mesh, logger: logger)
+        if node.wantsToBeginAnew { Self.beginAnew(with: node.key, keeping: inherited) }
+    }
+
+    /// Has the node begin anew when it is told to, unless the settings have become wrong.
+    private static func hearReloads(
+        of node: MeshNode, _ logger: Logger, _ source: SettingsSource
+    ) async {
+        for await _ in await UnixSignalsSequence(trapping: .sighup) {
+            do {
+                try await ReloadCheck.run(source)
+                node.beginAnew()
+            } catch {
+                logger.log(
+                    .settingsWrong,
+                    "Reload failed because the settings are invalid; keeping the current settings: \(error)"
+                )
+            }
+        }
+    }
+
+    /// Becomes a new process under the same number: whatever judged by the old keys is gone.
+    private static func beginAnew(
+        with key: UnlockedKey?, keeping inherited: Result<OpenSockets, any Error>
+    ) {
+        // From here on, SIGTERM or SIGINT ends this process or waits for the new one.
+        EndRequests.exitImmediately()
+        EndRequests.holdBack()
+        guard !EndRequests.hasCome else { return }
+        // An exec resets a handled signal to its fatal default, but leaves an ignored one ignored.
+        if isReloadable { signal(SIGHUP, SIG_IGN) }
+        do { try OpenSockets().closeOnExec(except: inherited.get()) } catch {
+            report("warning: a connection may stay open across the restart: \(error)")
+        }
+        if let key { KeyHandover.leave(key) }
+        LogWriter.flush()
+        let words = CommandLine.arguments.map { strdup($0) } + [nil]
+        execv("/proc/self/exe", words)
+    }
+}

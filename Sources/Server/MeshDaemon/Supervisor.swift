@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import Glibc
+import Synchronization
+
+/// The service manager that started this process, if one did (sd_notify(3)).
+package enum Supervisor {
+    /// Covers two attempts to dial a keeper, which are ten seconds apart.
+    private static let unlockGrace = Duration.seconds(15)
+    /// The watchdog is fed during this many of its own periods of a stalled disk. A restart cures
+    /// few stalls, and it stops the content that is still served.
+    private static let toleratedStallPeriods: Int = 2
+    /// Opened once, so that a process without spare descriptors is not taken for dead.
+    private static let notifier: CInt = socket(
+        AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
+    private static let whileLocked = Mutex<Task<Void, Never>?>(nil)
+
+    /// Tells it that the node serves.
+    static func tellReady() { tell("READY=1\nSTATUS=") }
+
+    /// Reports that the node waits for its key or its lease, which may take indefinitely.
+    ///
+    /// The start counts as complete after `unlockGrace`, so that a locked server blocks neither the
+    /// boot nor a package upgrade. That arms the watchdog, which is fed until `watch` takes over.
+    package static func tellWaiting(_ status: String) {
+        tell("STATUS=\(status)")
+        whileLocked.withLock { task in
+            guard task == nil else { return }
+            task = Task {
+                do { try await Task.sleep(for: unlockGrace) } catch { return }
+                tell("READY=1")
+                await feedWatchdog { .zero }
+            }
+        }
+    }
+
+    /// Feeds the watchdog while the node responds and its disk has not hung for long.
+    ///
+    /// - Parameter ask: returns how long the disk has been stalled, once the engine has responded.
+    static func watch(_ ask: @escaping @Sendable () async -> Duration) -> Task<Void, Never>? {
+        whileLocked.withLock { $0.take()?.cancel() }
+        guard watchdogPeriod != nil else { return nil }
+        return Task { await feedWatchdog(after: ask) }
+    }
+
+    private static var watchdogPeriod: Duration? {
+        let text = ProcessInfo.processInfo.environment["WATCHDOG_USEC"]
+        guard let limit = text.flatMap({ Int64($0) }), limit > 0 else { return nil }
+        return .microseconds(limit)
+    }
+
+    private static func feedWatchdog(after ask: @Sendable () async -> Duration) async {
+        guard let period = watchdogPeriod else { return }
+        while !Task.isCancelled {
+            if await ask() < period * toleratedStallPeriods { tell("WATCHDOG=1") }
+            try? await Task.sleep(for: period / 3)
+        }
+    }
+
+    private static func tell(_ message: String) {
+        guard let path = ProcessInfo.processInfo.environment["NOTIFY_SOCKET"] else { return }
+        Datagram.send(message, to: path, by: notifier)
+    }
+}

@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Testing
+
+@testable import MeshCLI
+
+@Suite struct `The count of keys that stand in a file twice` {
+    @Test(arguments: [0, 5000, 300_000])
+    func `is right for files that memory holds, and for others`(rows: Int) throws {
+        var count = KeyCount()
+        for row in 0..<rows { count.add(Array("key \(row)".utf8)) }
+        for row in stride(from: 0, to: rows, by: 100) { count.add(Array("key \(row)".utf8)) }
+        let repeats = try count.repeats()
+        #expect(repeats.count == rows / 100)
+        #expect(repeats.first == (rows == 0 ? nil : rows) && repeats.firstChange == nil)
+    }
+}
