@@ -9,6 +9,7 @@ another version, another licence. Exit 1 if anything does.
 import hashlib
 import json
 import pathlib
+import platform
 import re
 import subprocess
 import sys
@@ -20,12 +21,12 @@ TEXTS = [
     ("MIT", "Permission is hereby granted, free of charge"),
 ]
 LIBRARIES = {
-    "icu": ("libicu72", "ICU"),
-    "libsodium": ("libsodium23", "ISC"), "sqlite": ("libsqlite3-0", "blessing"),
-    "libzstd": ("libzstd1", "BSD-3-Clause"), "zlib": ("zlib1g", "Zlib"),
-    "re2": ("libre2-9", "BSD-3-Clause"),
-    "libzip": ("libzip4", "BSD-3-Clause"), "expat": ("libexpat1", "MIT"),
-    "libyaml": ("libyaml-0-2", "MIT"), "qrcodegen": ("libqrcodegen1", "MIT"),
+    "icu": ("libicuuc", "ICU"),
+    "libsodium": ("libsodium", "ISC"), "sqlite": ("libsqlite3", "blessing"),
+    "libzstd": ("libzstd", "BSD-3-Clause"), "zlib": ("libz", "Zlib"),
+    "re2": ("libre2", "BSD-3-Clause"),
+    "libzip": ("libzip", "BSD-3-Clause"), "expat": ("libexpat", "MIT"),
+    "libyaml": ("libyaml", "MIT"), "qrcodegen": ("libqrcodegen", "MIT"),
 }
 
 
@@ -63,6 +64,12 @@ def said(*words):
     return subprocess.run(words, capture_output=True, text=True).stdout.strip()
 
 
+def runtime_package(library: str) -> str:
+    """The package of the file that the linker uses. Its name has the soname, which differs between distributions."""
+    file = pathlib.Path(said("clang", f"-print-file-name={library}.so")).resolve(strict=True)
+    return subprocess.check_output(["dpkg-query", "-S", f"*/{file.parent.name}/{file.name}"], text=True).split(":")[0]
+
+
 def bill():
     components = []
     for name, version, terms, address in packages():
@@ -71,14 +78,15 @@ def bill():
             "type": "library", "bom-ref": purl, "name": name, "version": version, "purl": purl,
             "licenses": [{"license": {"id": terms}}],
             "externalReferences": [{"type": "vcs", "url": address}]})
-    for name, (package, terms) in LIBRARIES.items():
+    for name, (library, terms) in LIBRARIES.items():
+        package = runtime_package(library)
         version = said("dpkg-query", "-W", "-f", "${Version}", package)
-        purl = f"pkg:deb/debian/{package}@{version}"
+        purl = f"pkg:deb/{platform.freedesktop_os_release()['ID']}/{package}@{version}"
         components.append({
             "type": "library", "bom-ref": purl, "name": name, "version": version, "purl": purl,
             "licenses": [{"license": {"id": terms}}]})
     for program in ("meshd", "meshctl"):
-        path = TOP / ".build/release" / program
+        path = TOP / ".build/packaged/holdfast" / program
         if path.exists():
             digest = hashlib.sha256(path.read_bytes()).hexdigest()
             components.append({

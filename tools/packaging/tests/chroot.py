@@ -36,7 +36,7 @@ class Image:
             instruction, _, rest = line.partition(" ")
             match instruction:
                 case "FROM":
-                    run("cp", "-a", images.minimal(rest.partition("debian:")[2].removesuffix("-slim")), root)
+                    run("cp", "-a", images.minimal(images.SUITE), root)
                 case "COPY":
                     pattern, target = rest.split()
                     for file in context.glob(pattern):
@@ -49,7 +49,7 @@ class Image:
                     self.entrypoint: list[str] = json.loads(rest)
                 case "HEALTHCHECK":
                     self.health_check = rest.partition("CMD ")[2]
-                case "" | "#" | "EXPOSE" | "VOLUME":
+                case "" | "#" | "ARG" | "EXPOSE" | "VOLUME":
                     pass
                 case _:
                     raise Failure(f"{containerfile}: this test does not implement {instruction}")

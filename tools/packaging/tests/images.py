@@ -4,6 +4,7 @@
 import fcntl
 import hashlib
 import os
+import platform
 import shutil
 from collections.abc import Callable
 from pathlib import Path
@@ -11,6 +12,8 @@ from pathlib import Path
 from host import TOP, run
 
 CACHE = Path(os.environ.get("HOLDFAST_IMAGES", TOP / ".build/images")).resolve()
+# A package depends on the libraries of the distribution that built it.
+SUITE: str = platform.freedesktop_os_release()["VERSION_CODENAME"]
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 # Dropbear rather than OpenSSH, which would bring procps and hide a missing dependency on it.
@@ -77,7 +80,7 @@ def bootable() -> Path:
 
     def build(folder: Path) -> None:
         root = folder / "root"
-        run("cp", "-a", minimal("bookworm"), root)
+        run("cp", "-a", minimal(SUITE), root)
         run_in(root, GUEST_SETUP)
         run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", folder / "key")
         (root / "root/.ssh").mkdir(mode=0o700, exist_ok=True)
