@@ -260,7 +260,7 @@ targets += [
         list(fixtures, ["MeshSQLite", "MeshOracle", "MeshIndex", "MeshQuery", "MeshPostgres"])),
     unit.tests("MeshEngineTests", list(fixtures, protocols, ["MeshEngine", "MeshHealth"])),
     unit.tests("MeshRuntimeTests", list(fixtures, protocols, ["MeshEngine", "MeshRuntime"])),
-    unit.tests("MeshSimulatorTests", list(crypto, ["MeshOracle", "MeshSimulator"])),
+    unit.tests("MeshSimulatorTests", list(crypto, ["MeshOracle", "MeshSimulator", "MeshTesting"])),
     unit.tests(
         "MeshHTTPTests",
         list(["Mesh", "MeshAPI", "MeshHTTP", "MeshHTTPServer", "MeshHealth"], nio("HTTP1"))),

@@ -229,7 +229,8 @@ final class ContentWorld {
         #expect(world.farBytes < 6_000, "\(world.farBytes)")
     }
 
-    @Test func `fetch a file that changed wholly, and what one of two sources has lost`() throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `fetch a file that changed wholly, and what one of two sources has lost`() throws {
         var files = ["a": noise(1_300_000, seed: 1)]
         let (world, first, _) = try scene(files)
         for server in 1...3 { world.want(server, first) }

@@ -196,7 +196,8 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
         #expect(dialled == ["x:1", "x:1"])
     }
 
-    @Test func `dials a thousand addresses that a peer made up within its budget, then seldom`() {
+    @Test(.enabled(if: runsSlowTests))
+    func `dials a thousand addresses that a peer made up within its budget, then seldom`() {
         var plan = plan(.zero)
         for index in 0..<1020 {
             let node: NodeID = TestMesh.bytes(UInt8(index & 255), UInt8(index >> 8))

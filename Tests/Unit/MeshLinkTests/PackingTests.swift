@@ -44,7 +44,8 @@ import Testing
         #expect(cases == 19)
     }
 
-    @Test func `are what was sent, in whatever order and size they come`() throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `are what was sent, in whatever order and size they come`() throws {
         var (sender, receiver) = (try packing(), try packing())
         var generator = SeededGenerator(seed: 7)
         var shorter = 0

@@ -39,7 +39,8 @@ import Testing
         }
     }
 
-    @Test func `ask a suspect as long as they suspect it, also where no link is left to ask on`() {
+    @Test(.enabled(if: runsSlowTests))
+    func `ask a suspect as long as they suspect it, also where no link is left to ask on`() {
         for seed in 0..<3 as Range<UInt64> {
             var site = VirtualSite(seed: seed)
             site.add(6)
@@ -84,7 +85,8 @@ import Testing
         #expect((30...61).contains(challenges), "\(challenges)")
     }
 
-    @Test func `find each other again after any time apart, also when they began apart`() {
+    @Test(.enabled(if: runsSlowTests))
+    func `find each other again after any time apart, also when they began apart`() {
         var site = VirtualSite(seed: 1)
         site.add(6)
         site.cut([0, 1, 2])

@@ -35,7 +35,8 @@ import Testing
         CounterSum(servers.compactMap { one in one.cell.map { (one.node, $0) } }).value
     }
 
-    @Test func `add up to what was taken, each increment once, whoever took it how often`() {
+    @Test(.enabled(if: runsSlowTests))
+    func `add up to what was taken, each increment once, whoever took it how often`() {
         for seed in 0..<60 {
             var generator = SeededGenerator(seed: UInt64(seed))
             var servers = (1...3).map { Server(UInt8($0)) }

@@ -132,7 +132,8 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
 }
 
 @Suite struct `A key with many writers` {
-    @Test func `is written and deleted on, also where two sides had hundreds each`() async throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `is written and deleted on, also where two sides had hundreds each`() async throws {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)
         let (one, two) = (try mesh.store(mesh.identity("a")), try mesh.store(mesh.identity("b")))

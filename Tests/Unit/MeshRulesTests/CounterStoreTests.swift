@@ -10,7 +10,7 @@ import MeshTrust
 import Testing
 
 @Suite struct `A namespace of counters` {
-    @Test(arguments: StoreKind.allCases)
+    @Test(.enabled(if: runsSlowTests), arguments: StoreKind.allCases)
     func `adds up what two servers took while they were apart`(kind: StoreKind) async throws {
         let site = try await MergeSite(kind)
         #expect(try await site.one.add("a", 1000, "in")?.value == 1000)
@@ -150,7 +150,8 @@ import Testing
         await #expect(throws: StoreError.self) { _ = try await site.one.write(many) }
     }
 
-    @Test func `takes large batches also of a server that was started very often`() async throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `takes large batches also of a server that was started very often`() async throws {
         let site = try await MergeSite()
         let keys = try (0..<180).map { try RecordKey("k/\($0)") }
         // What it took in 640 earlier lives, each cell with as many as it grows to.

@@ -45,7 +45,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         return commits
     }
 
-    @Test(arguments: 0..<8)
+    @Test(.enabled(if: runsSlowTests), arguments: 0..<8)
     func `is the same on servers that heard of it in different orders`(run: Int) async throws {
         let liar = PeerWriter(mesh.identity("liar"), life: UInt64(run) + 1)
         let histories = [
@@ -134,7 +134,8 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
     }
 
     /// A machine was copied with its memory, and both went on for a day before they met.
-    @Test func `keeps every entry of both, however long they went on`() async throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `keeps every entry of both, however long they went on`() async throws {
         let till = PeerWriter(mesh.identity("till"))
         let store = try await store("a")
         try store.certificates.add(till.identity.certificate)
@@ -170,7 +171,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
     }
 
     /// Which of two commits in one place lives is decided by their hashes: each run draws anew.
-    @Test(arguments: 0..<6)
+    @Test(.enabled(if: runsSlowTests), arguments: 0..<6)
     func `is written again by its author record by record, and once`(run: Int) async throws {
         let identity = mesh.identity("till")
         var till = try mesh.store(identity)

@@ -240,7 +240,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
     }
 
     /// Places have numbers, so what is signed first can name what is signed later.
-    @Test(arguments: [2, 3, 5])
+    @Test(.enabled(if: runsSlowTests), arguments: [2, 3, 5])
     func `is agreed about where his values name each other in a circle`(count: Int) async throws {
         let writers = (0..<count).map { PeerWriter(liar.identity, life: UInt64($0 + 1) << 32) }
         let values = try writers.enumerated().map { index, writer in
@@ -281,7 +281,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
     }
 
     /// Which of the two stands is decided by their hashes: each run draws anew.
-    @Test(arguments: 0..<6)
+    @Test(.enabled(if: runsSlowTests), arguments: 0..<6)
     func `takes no write from a server in the transaction that acknowledges it`(run: Int)
         async throws
     {

@@ -110,7 +110,7 @@ extension Store {
         }
     }
 
-    @Test(arguments: StoreKind.allCases)
+    @Test(.enabled(if: runsSlowTests), arguments: StoreKind.allCases)
     func `leaves a newcomer only its last lineage and the logs that live`(kind: StoreKind)
         async throws
     {
@@ -129,7 +129,7 @@ extension Store {
             try late.bookmarks.resume(#require(place), of: centre.epoch) { $0 == prices } != nil)
     }
 
-    @Test(arguments: StoreKind.allCases)
+    @Test(.enabled(if: runsSlowTests), arguments: StoreKind.allCases)
     func `has logs without records deleted once they are sealed`(kind: StoreKind) async throws {
         try await pass(days: 5)
         let other = try await join("other", kind)
@@ -140,7 +140,8 @@ extension Store {
         #expect(centre.statistics.counts.logsForgotten == 0)
     }
 
-    @Test func `deletes sealed logs when their superseded records make way`() async throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `deletes sealed logs when their superseded records make way`() async throws {
         try await pass(days: 8)
         let large = Write(.put, try RecordKey("large"), body: [UInt8](repeating: 1, count: 60_000))
         try await boot { till in
@@ -153,7 +154,7 @@ extension Store {
     }
 
     /// The deletion names only the second life. That it had replaced the first stands in the seal.
-    @Test(arguments: [false, true])
+    @Test(.enabled(if: runsSlowTests), arguments: [false, true])
     func `keeps a value deleted that a long absent server brings`(isRevoked: Bool) async throws {
         try await boot { try await $0.put(prices, "secret", "first") }
         let absent = try await join("absent")

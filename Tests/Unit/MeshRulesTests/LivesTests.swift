@@ -124,7 +124,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
     }
 
     /// Which of two commits in one place lives is decided by their hashes: each run draws anew.
-    @Test(arguments: 0..<8)
+    @Test(.enabled(if: runsSlowTests), arguments: 0..<8)
     func `with a machine's memory, so that two things stand in one place, loses neither`(run: Int)
         async throws
     {

@@ -162,7 +162,9 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     /// Two stores that are told the same do the same, whatever lies under them.
-    @Test(arguments: StoreKind.allCases.filter { $0 != .dictionary }, StoreKind.seeds)
+    @Test(
+        .enabled(if: runsSlowTests), arguments: StoreKind.allCases.filter { $0 != .dictionary },
+        StoreKind.seeds)
     func `holds what the dictionary holds after any history`(kind: StoreKind, seed: UInt64)
         async throws
     {
@@ -212,7 +214,8 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
 @Suite struct `What is kept of superseded records` {
     /// The bodies are empty, so proofs, identities and indexes are all that takes room.
-    @Test func `stops taking room on the disk, with its proofs`() async throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `stops taking room on the disk, with its proofs`() async throws {
         let mesh = try TestMesh()
         let store = try await mesh.centre(all)
         let writes = try (0..<1000).map { Write(.put, try RecordKey("k\($0)")) }
@@ -228,7 +231,8 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(sizes[1] < sizes[0] + sizes[0] / 10)
     }
 
-    @Test func `is not proven anew for each overwrite, but where it goes`() async throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `is not proven anew for each overwrite, but where it goes`() async throws {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)
         let records = DictionaryRecords(root: mesh.root)

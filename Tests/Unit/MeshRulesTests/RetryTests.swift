@@ -182,7 +182,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         try await shop.expect([#"{"new":2}"#], in: cards)
     }
 
-    @Test(arguments: [(0, 0), (70, 0), (0, 70), (150, 150)])
+    @Test(.enabled(if: runsSlowTests), arguments: [(0, 0), (70, 0), (0, 70), (150, 150)])
     func `counts once, however many increments follow`(lower: Int, higher: Int) async throws {
         let shop = try await Shop()
         for (server, count) in [(0, lower), (1, higher)] {
@@ -215,7 +215,8 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         try await shop.expect([#"{"value":-193}"#], in: stock)
     }
 
-    @Test func `counts once when three servers took more than a cell lists`() async throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `counts once when three servers took more than a cell lists`() async throws {
         let shop = try await Shop()
         for server in 0..<3 { try await shop.sell(keys("all", 150), at: server) }
         try await shop.expect([#"{"value":-150}"#], in: stock)

@@ -2,6 +2,7 @@
 
 import MeshCore
 import MeshCrypto
+import MeshTesting
 import Testing
 
 @testable import MeshSimulator
@@ -120,7 +121,8 @@ import Testing
 }
 
 @Suite("A large site") struct LargeSiteTests {
-    @Test func `links each server with a few, and carries each commit once to each`() throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `links each server with a few, and carries each commit once to each`() throws {
         try Sodium.start()
         let site = SiteSimulation(servers: 40, seed: 3)
         #expect(site.run(atMost: .seconds(10)) { site.complete(39) == 40 } != nil)
@@ -139,7 +141,8 @@ import Testing
         #expect((1.0...1.2).contains(each), "\(each)")
     }
 
-    @Test func `knows who died, falls silent about it, and goes on telling commits`() throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `knows who died, falls silent about it, and goes on telling commits`() throws {
         try Sodium.start()
         let site = SiteSimulation(servers: 40, seed: 4)
         _ = site.run(atMost: .seconds(10)) { site.complete(39) == 40 }

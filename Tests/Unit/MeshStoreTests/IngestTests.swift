@@ -197,7 +197,8 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try late.logs.forkedAuthors() == [writer.author])
     }
 
-    @Test func `in one transaction with its own contradiction leaves nothing unproven`()
+    @Test(.enabled(if: runsSlowTests))
+    func `in one transaction with its own contradiction leaves nothing unproven`()
         async throws
     {
         for seed in 0..<4 {

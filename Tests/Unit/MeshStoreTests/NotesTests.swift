@@ -106,7 +106,8 @@ import Testing
         #expect(try store.deliveries.all() == [logs[1]: 2])
     }
 
-    @Test func `open whichever byte of their first page has rotted`() throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `open whichever byte of their first page has rotted`() throws {
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
         let file = URL(fileURLWithPath: mesh.directory + "/notes")

@@ -72,7 +72,8 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try site.root(of: menu) == centre.root(of: menu))
     }
 
-    @Test func `fill each other's holes by descent to the leaf`() async throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `fill each other's holes by descent to the leaf`() async throws {
         let mesh = try TestMesh()
         var centre = try await mesh.centre(all)
         let identity = mesh.identity("a")

@@ -66,7 +66,8 @@ import Testing
         #expect(try storage.store.root(of: menu) == peer.root(of: menu))
     }
 
-    @Test func `any zeroed page is refilled by a peer`() async throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `any zeroed page is refilled by a peer`() async throws {
         for page in stride(from: 0, to: stopped.count, by: 4096) {
             var bytes = stopped
             bytes.resetBytes(in: page..<page + 4096)
@@ -81,7 +82,8 @@ import Testing
         }
     }
 
-    @Test func `a corrupt frame neither hides later commits nor revives old values`() throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `a corrupt frame neither hides later commits nor revives old values`() throws {
         for frame in 20..<50 {
             var log = crashed.log
             let end = log.count - frame * Self.frameSize
@@ -186,7 +188,8 @@ import Testing
         #expect(try replica.liveCount(in: menu) == Self.keys.count + 30)
     }
 
-    @Test func `heavy damage never yields a wrong value`() throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `heavy damage never yields a wrong value`() throws {
         var random = SeededGenerator(seed: 2)
         for _ in 0..<20 {
             var bytes = stopped

@@ -218,7 +218,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     }
 
     /// Two thieves, each over several lives, who are revoked at two places; nobody's order counts.
-    @Test(.serialized, arguments: 0..<60)
+    @Test(.enabled(if: runsSlowTests), .serialized, arguments: 0..<60)
     func `leads to what would be had its author stopped there, whatever came first`(seed: UInt64)
         async throws
     {
@@ -329,6 +329,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         one = try mesh.store(identity)
         try await thief.put(prices, "k0", "last")
         #expect(try await one.reconcile(with: thief) != nil)
+        one.settle()
         #expect(one.statistics.counts.undoDropped > 0)
         try await revoke(document, at: one)
         #expect(try one.text(prices, "soup") == "4")

@@ -77,7 +77,8 @@ private let prices = Scope("prices@site/s1")!
         #expect((1...40).contains(dropped), "\(dropped) were dropped")
     }
 
-    @Test func `pushes out what two thieves pile up, and nothing that they stole`() async throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `pushes out what two thieves pile up, and nothing that they stole`() async throws {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(["prices": .prices])
         let store = try mesh.store(mesh.identity("store"))
@@ -105,6 +106,7 @@ private let prices = Scope("prices@site/s1")!
             #expect(try await store.take(thieves[number].message([junk])).stored == 1)
             seen = [thieves[number].last]
         }
+        store.settle()
         #expect(store.statistics.counts.undoDropped > 800)
         for thief in thieves {
             let revocation = Revocation(
