@@ -3,19 +3,13 @@
 
 import http.client
 import json
-import os
-import pathlib
 import socket
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tools"))
 import harness
-from harness import Mesh, Sandbox
+from harness import BIN, Mesh
 
-# Not for the servers: to them it would be a setting.
-BIN = pathlib.Path(os.environ.pop("MESH_BIN", harness.BIN)).resolve()
 PATIENCE = 20
 
 
@@ -116,8 +110,8 @@ class Server(harness.Server):
 
 
 class Bed:
-    def __init__(self):
-        self.sandbox = Sandbox(BIN)
+    def __init__(self, sandbox):
+        self.sandbox = sandbox
         self.scratch = self.sandbox.path
         self.keys = Mesh(self.sandbox, "enemy").keys
         self.servers = []
@@ -149,7 +143,3 @@ class Bed:
     def close(self):
         for server in self.servers:
             server.stop()
-
-    def end(self):
-        """Leaves no process and no file behind, whatever happened."""
-        self.sandbox.__exit__()

@@ -87,8 +87,6 @@ class Home:
 
 def open_pages_in_a_browser(bed):
     """A page of another origin, a stored page, a published page and an allowed one do in Chromium what they can."""
-    if not CHROMIUM:
-        return "left out: chromium is not installed"
     content_port, home = free_port(), Home()
     allowed = Home()
     centre = bed.server("centre", "hq", "--central",

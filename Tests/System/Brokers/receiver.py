@@ -7,9 +7,10 @@ import ssl
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from . import suite
 from harness import free_port
 from standardwebhooks import Webhook, WebhookVerificationError
+
+from . import suite
 
 
 def new_secret(size=32):

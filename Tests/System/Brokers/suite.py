@@ -5,20 +5,19 @@ import base64
 import collections
 import contextlib
 import json
-import os
 import re
 import signal
 import sys
 import threading
 import time
-import unittest
 from urllib.parse import quote
 
+import pytest
 import yaml
-from harness import TOP, Mesh, Sandbox, eventually
+from harness import TOP, Mesh, Sandbox, eventually, is_release_check
 from harness.brokers import Bridge, Certificates
 
-KILL_ROUNDS = int(os.environ.get("KILL_ROUNDS", "1"))
+KILL_ROUNDS = 10 if is_release_check() else 1
 CONFINED = [TOP / "tools/packaging/tests/confine.py", TOP / "tools/packaging/bridge/meshbridge.service"]
 TARGET_PAGES = TOP / "Sources/Documentation/Applications/Targets"
 # Syntax of SQL, NATS, MQTT, AMQP and HTTP, and two spellings of one letter.
@@ -107,7 +106,7 @@ class Fixture:
         def end():
             if bridge.logs:
                 bridge.stop(signal.SIGKILL)
-            # Tests/System/Brokers/run shows this only after a failure.
+            # pytest shows this only after a failure.
             print(f"\n{self.id()}", *(log.read_text()[-1500:] for log in bridge.logs), sep="\n", file=sys.stderr)
 
         self.addCleanup(end)
@@ -269,7 +268,7 @@ class SinkSuite(Fixture):
         self.dead_letters("out", 0)
         self.assert_becomes(lambda: bridge.metric("dead_letters", "out"), 0)
 
-    @unittest.skipIf(KILL_ROUNDS == 1, "only with --long")
+    @pytest.mark.release
     def test_idle_connectors_stay_connected_and_store_no_progress(self):
         menu = self.namespace(self.name, "register")
         sources = {"in": self.source() | {"namespace": menu, "key": "in"}} if isinstance(self, SourceSuite) else {}

@@ -6,6 +6,7 @@ import json
 import unittest
 
 from harness import eventually
+
 from .receiver import WebhookFixture
 
 

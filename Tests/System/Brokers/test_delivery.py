@@ -6,12 +6,13 @@ import signal
 import time
 import unittest
 
-from .faults import SinkFaults, numbered
+import pytest
 from harness import eventually
 from harness.brokers import NatsServer
 from harness.brokers.nats import Client
+
+from .faults import SinkFaults, numbered
 from .receiver import Handler, WebhookFixture
-from .suite import KILL_ROUNDS
 
 
 def subject(request):
@@ -83,7 +84,7 @@ class Delivery(WebhookFixture, unittest.TestCase):
         self.assert_entries(["good"])
         self.dead_letters("out", 12)
 
-    @unittest.skipIf(KILL_ROUNDS == 1, "only with --long")
+    @pytest.mark.release
     def test_later_good_event_ends_the_pause_without_an_operator(self):
         orders, keys = self.namespace(self.name, "log"), numbered(12)
         self.answer(400, keys)
@@ -152,7 +153,7 @@ class Delivery(WebhookFixture, unittest.TestCase):
         bridge.start()
         eventually(lambda: attempts, "the deferral")
 
-    @unittest.skipIf(KILL_ROUNDS == 1, "only with --long")
+    @pytest.mark.release
     def test_slow_target_finishes_a_reset_after_the_feed_has_closed(self):
         keys = numbered(340)  # This exceeds the socket buffers.
         self.stall_in_reset(keys)
@@ -163,7 +164,7 @@ class Delivery(WebhookFixture, unittest.TestCase):
         self.assertEqual(self.received().count(("reset", None)), 1)
         self.assertCountEqual([key for _, key in self.received()[2:-1]], ["first", *keys])
 
-    @unittest.skipIf(KILL_ROUNDS == 1, "only with --long")
+    @pytest.mark.release
     def test_restarted_reset_is_a_warning_until_it_ends(self):
         self.stall_in_reset(numbered(340))
         self.first.stop(signal.SIGKILL)
@@ -243,7 +244,7 @@ class Delivery(WebhookFixture, unittest.TestCase):
         with client.socket, client.reader:
             self.assertEqual([json.loads(body)["subject"] for body in client.bodies("NOW")], ["meanwhile", "after"])
 
-    @unittest.skipIf(KILL_ROUNDS == 1, "only with --long")
+    @pytest.mark.release
     def test_kill_repeats_at_most_one_batch(self):
         orders, keys = self.namespace(self.name, "log"), numbered(1600)
         self.append(orders, keys[:800])

@@ -8,8 +8,9 @@ import signal
 import time
 import unittest
 
-from . import suite
+import pytest
 from harness import Mesh, Sandbox, eventually
+
 from .receiver import Handler, WebhookFixture
 
 # All that release 0.2.0 reports.
@@ -127,7 +128,7 @@ class Fleet(unittest.TestCase):
             self.shop.start("--mesh-seeds", self.centre.address)
         self.expect("dead_letters")
 
-    @unittest.skipUnless(suite.KILL_ROUNDS > 1, "waits for a minute")
+    @pytest.mark.release
     def test_silence_and_failure_show_after_a_minute_whatever_the_clock(self):
         self.report(updated_ms=2**64 - 1)
 

@@ -7,11 +7,12 @@ import signal
 import time
 import unittest
 
-from . import faults
-from . import suite
+import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 from harness import eventually
 from harness.brokers import KafkaMock
+
+from . import faults, suite
 
 PARTITIONS = 3
 PRODUCE, OFFSET_FETCH = 0, 9
@@ -169,7 +170,7 @@ class KafkaTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, unit
         bridge.start()
         self.assert_delivered(bridge, keys[:12] + keys[13:], letters=1)
 
-    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
+    @pytest.mark.release
     def test_source_stays_in_its_group_while_it_holds_a_batch(self):
         orders, keys = self.namespace(self.name, "log", "site"), faults.numbered(5)
         options = self.source()["options"] | {"max.poll.interval.ms": 6000, "log_level": 4}
@@ -211,7 +212,7 @@ class KafkaTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, unit
         self.assertRegex(output, "failed  sink out: .*Topic authorization failed")
         self.assertRegex(output, "failed  source in: .*Group authorization failed")
 
-    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
+    @pytest.mark.release
     def test_check_names_a_library_that_is_too_old(self):
         sink = self.sink(self.namespace(self.name, "log"))
         scram = {"username": "bridge", "password_file": "password", "options": {"sasl.mechanism": "SCRAM-SHA-512"}}

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Kafka tests with conda-forge's librdkafka 2.14, loaded as the manual describes."""
 
-from . import test_kafka
-from . import versions
 from harness.brokers import CONDA_PREFIX
+
+from . import test_kafka, versions
 
 SENSITIVE = [
     "test_check_tests_access_to_the_topic_and_the_group",
@@ -13,9 +13,6 @@ SENSITIVE = [
 ]
 
 
+@versions.second_version(SENSITIVE)
 class CurrentLibraryTests(test_kafka.KafkaTests):
     library = CONDA_PREFIX / "lib/librdkafka.so.1"
-
-
-def load_tests(_loader, tests, _pattern):
-    return versions.select(tests, SENSITIVE)

@@ -8,10 +8,12 @@ import socket
 import time
 import unittest
 
-from . import suite
+import pytest
 from harness import eventually
 from harness.brokers import Mosquitto
 from paho.mqtt import publish
+
+from . import suite
 
 LONG = suite.KILL_ROUNDS > 1
 
@@ -147,7 +149,7 @@ class LetterTests(suite.Fixture, unittest.TestCase):
         eventually(lambda: len(self.values()) == 20, "the rest of the backlog")
         self.dead_letters("in", 10)
 
-    @unittest.skipUnless(LONG, "only with --long")
+    @pytest.mark.release
     def test_unattended_source_gets_past_a_run_of_bad_messages(self):
         self.start(self.source(key="{json.key}"))
         self.send(*(("bad", number) for number in range(11)), ("good", {"key": "soup"}))
@@ -166,7 +168,7 @@ class LetterTests(suite.Fixture, unittest.TestCase):
         self.command("resume")
         eventually(self.values, "the message")
 
-    @unittest.skipUnless(LONG, "only with --long")
+    @pytest.mark.release
     def test_lost_broker_is_not_dialled_until_the_batch_is_durable(self):
         bridge = self.start(self.source(key="{json.key}", ack="site:2"))
         self.second.stop(signal.SIGKILL)
@@ -233,7 +235,7 @@ class LetterTests(suite.Fixture, unittest.TestCase):
         self.replay()
         self.assertEqual(self.values(), {"bob": "later", "cy": "kept"})
 
-    @unittest.skipUnless(LONG, "only with --long")
+    @pytest.mark.release
     def test_bytes_of_a_removed_letter_go_with_the_erasure_of_its_records(self):
         def is_on_disk():
             return any(b"ann@example.org" in file.read_bytes() for file in self.sandbox.path.rglob("mesh.sqlite*"))

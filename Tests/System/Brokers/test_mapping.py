@@ -9,13 +9,15 @@ import unittest
 import nats
 import paho.mqtt.client as mqtt
 import pika
-from . import suite
+import pytest
 import yaml
 from confluent_kafka import Producer
 from harness import eventually
 from harness.brokers import KafkaMock, Mosquitto, NatsServer, RabbitMQ
 from harness.brokers.servers import PASSWORD, USER
 from partitions.fleet import Fleet
+
+from . import suite
 
 SOUP = r'{"id":9007199254740993, "price":4.50,"name":"gr\u00fcn"}'
 
@@ -43,6 +45,7 @@ def with_schema(payload):
     return payload and f'{{"schema":{{"type":"struct","fields":[],"optional":false}},"payload":{payload}}}'
 
 
+@pytest.mark.root  # RabbitMQ listens on every interface.
 class MappingTests(suite.Fixture, unittest.TestCase):
     """The methods that are named after brokers return a source's settings and a function that publishes."""
 
@@ -183,7 +186,7 @@ class MappingTests(suite.Fixture, unittest.TestCase):
         broker = {"type": "nats", "url": url, "stream": "sales", "subject": "sales"}
         self.assert_events_count_once(broker, lambda *message: asyncio.run(publish(*message)), ["ce-", "ce-"])
 
-    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
+    @pytest.mark.release
     def test_binary_cloud_events_of_amqp(self):
         server = RabbitMQ(self.sandbox)
         server.start()

@@ -7,12 +7,13 @@ import signal
 import threading
 import unittest
 
-from . import faults
 import paho.mqtt.client as mqtt
-from . import suite
+import pytest
 from harness import eventually
 from harness.brokers import Mosquitto
 from harness.brokers.servers import USER
+
+from . import faults, suite
 from .mqtt_proxy import Proxy
 
 
@@ -161,7 +162,7 @@ class MQTTTests(faults.SinkFaults, faults.StorageFaults, faults.SourceFaults, su
         self.assertEqual(bridge.metric("dead_letters", "in"), 0)
         self.first.ctl("erasures", "--wait=50")
 
-    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
+    @pytest.mark.release
     def test_missed_erasure_is_a_dead_letter_until_the_sink_may_read(self):
         people = self.namespace(self.name, "log")
         self.append(people, ["erased", "kept"])

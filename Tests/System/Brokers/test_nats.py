@@ -12,13 +12,14 @@ import ssl
 import time
 import unittest
 
-from . import faults
 import nats
-from . import suite
+import pytest
 from harness import eventually, free_port
 from harness.brokers import NatsServer
 from harness.brokers.nats import Client
 from harness.brokers.servers import PASSWORD, USER
+
+from . import faults, suite
 
 logging.getLogger("asyncio").setLevel(logging.ERROR)  # It warns about every closed TLS connection of nats-py.
 
@@ -198,7 +199,7 @@ class NatsTests(
         for log in logs:
             self.assertEqual([event.key for event in self.events() if event.namespace == log], keys)
 
-    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
+    @pytest.mark.release
     def test_full_replicated_stream_loses_nothing(self):
         """NATS 2.10 acknowledges the retry of a refused message as a duplicate."""
         orders, keys = self.namespace(self.name, "log"), faults.numbered(30)
@@ -340,7 +341,7 @@ class NatsTests(
         bridge.start()
         self.wait_for_gap("was replaced")
 
-    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
+    @pytest.mark.release
     def test_held_message_is_not_redelivered_and_drops_behind_it_are_a_gap(self):
         orders = self.namespace(self.name, "log", "site")
         self.add_stream(max_msgs=3)

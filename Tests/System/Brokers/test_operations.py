@@ -2,16 +2,15 @@
 """Operators' requests, reloads, and two bridges of one name."""
 
 import json
-import os
 import signal
 import time
 import unittest
-from pathlib import Path
 
 import psycopg
-from . import suite
-from harness import eventually
+from harness import eventually, is_release_check, old_programs
 from harness.brokers import Bridge, Postgres
+
+from . import suite
 from .receiver import WebhookFixture
 
 
@@ -69,9 +68,9 @@ class OperationsTests(WebhookFixture, unittest.TestCase):
         self.assertRegex(self.ctl("status", code=2), rf"{self.out} +sink +webhook +paused")
         self.assertEqual(bridge.metric("problem", "out", 'kind="paused"'), 1)
         self.assertEqual(self.events(), [])
-        if old := os.environ.get("HOLDFAST_OLD_BIN"):
+        if is_release_check():
             env = {"MESH_DATA": str(self.first.data)}
-            table = self.sandbox.run(Path(old) / "meshctl", "bridge", "status", check=False, env=env)
+            table = self.sandbox.run(old_programs("b074268e") / "meshctl", "bridge", "status", check=False, env=env)
             self.assertRegex(table.stdout, "retrying .* paused by an operator")
         self.ctl("resume", self.out)
         self.assert_becomes(self.state, {"held": 1})

@@ -5,12 +5,12 @@ import json
 import signal
 import unittest
 
-from . import faults
 import psycopg
-from . import suite
 from harness import eventually
 from harness.brokers import Postgres
 from harness.brokers.servers import PASSWORD
+
+from . import faults, suite
 
 
 class PostgresFixture(suite.Fixture):

@@ -9,10 +9,12 @@ import unittest
 from decimal import Decimal
 
 import psycopg
-from . import suite
+import pytest
 import yaml
 from harness import eventually
 from harness.brokers import Postgres
+
+from . import suite
 
 # Text that does not compress, so that PostgreSQL stores it out of line.
 LARGE = "(SELECT string_agg(md5(n::text), '') FROM generate_series(1, {}) n)"
@@ -434,7 +436,7 @@ class PostgresSourceTests(suite.Fixture, unittest.TestCase):
         self.assert_mirrors()
         self.assertNotIn("snapshot", standby.logs[0].read_text())
 
-    @unittest.skipUnless(suite.KILL_ROUNDS > 1, "needs --long")
+    @pytest.mark.release
     def test_a_frozen_bridge_that_wakes_after_a_takeover_leaves_no_old_price(self):
         self.create(0)
         self.follow()
@@ -541,7 +543,7 @@ class PostgresSourceTests(suite.Fixture, unittest.TestCase):
         self.assertIn("synchronous_standby_names", self.runner.check().stdout)
         eventually(lambda: not self.slot("active"), "the end of the stream")
 
-    @unittest.skipUnless(suite.KILL_ROUNDS > 1, "needs --long")
+    @pytest.mark.release
     def test_a_stalled_snapshot_does_not_hold_back_vacuum(self):
         self.stall_snapshot()
         eventually(lambda: not self.sql("TABLE pg_stat_replication"), "the end of the snapshot's transaction", 90)
@@ -578,7 +580,7 @@ class PostgresSourceTests(suite.Fixture, unittest.TestCase):
         self.assert_streamed()
         self.dead_letters("in", 0)
 
-    @unittest.skipUnless(suite.KILL_ROUNDS > 1, "needs --long")
+    @pytest.mark.release
     def test_a_stream_that_stays_unread_beyond_wal_sender_timeout_continues(self):
         self.create()
         self.follow(url=self.server.socket_url + "&options=-cwal_sender_timeout%3D8s")

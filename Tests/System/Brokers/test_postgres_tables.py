@@ -8,9 +8,10 @@ from decimal import Decimal
 from uuid import UUID
 
 import psycopg
-from . import suite
 from harness import eventually
 from harness.pgcluster import Database, PgBouncer, url_of
+
+from . import suite
 from .test_postgres import PostgresFixture
 
 JSON = {"Content-Type": "application/json"}

@@ -10,16 +10,18 @@ import time
 import unittest
 from pathlib import Path
 
-from . import faults
 import pika
-from . import suite
+import pytest
 from harness import eventually
 from harness.brokers import RabbitMQ
 from harness.brokers.servers import PASSWORD, USER
 
+from . import faults, suite
+
 QUORUM = {"x-queue-type": "quorum"}
 
 
+@pytest.mark.root  # RabbitMQ listens on every interface.
 class RabbitMQTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, unittest.TestCase):
     prefix = Path("/usr")
 
@@ -177,7 +179,7 @@ class RabbitMQTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, u
         self.recreate(None)
         self.wait_for_gap("in")
 
-    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
+    @pytest.mark.release
     def test_source_restores_its_binding(self):
         orders = self.namespace(self.name, "log")
         self.start_source(orders)
@@ -186,7 +188,7 @@ class RabbitMQTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, u
         self.send(key="routed")
         self.assert_becomes(lambda: self.logged_keys(orders), ["routed"])
 
-    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
+    @pytest.mark.release
     def test_source_stays_connected_while_it_holds_a_batch(self):
         orders, keys = self.namespace(self.name, "log", "site"), faults.numbered(10)
         bridge = self.start_source(orders, ack="site:2")
@@ -214,7 +216,7 @@ class RabbitMQTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, u
         self.declare(self.name, QUORUM | {"x-delivery-limit": 0})  # One redelivery would drop them.
         super().test_read_only_token_leaves_the_messages_with_the_broker()
 
-    @unittest.skipIf(suite.KILL_ROUNDS == 1, "only with --long")
+    @pytest.mark.release
     def test_policy_of_the_manual_lifts_the_delivery_limit(self):
         orders = self.namespace(self.name, "log")
         bridge = self.start_source(orders)

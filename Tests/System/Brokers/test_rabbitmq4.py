@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """The RabbitMQ tests against conda-forge's RabbitMQ 4."""
 
-from . import test_rabbitmq
-from . import versions
 from harness.brokers import CONDA_PREFIX
+
+from . import test_rabbitmq, versions
 
 SENSITIVE = [
     "test_check_tests_each_permission_and_changes_nothing",
@@ -17,9 +17,6 @@ SENSITIVE = [
 ]
 
 
+@versions.second_version(SENSITIVE)
 class RabbitMQ4Tests(test_rabbitmq.RabbitMQTests):
     prefix = CONDA_PREFIX
-
-
-def load_tests(_loader, tests, _pattern):
-    return versions.select(tests, SENSITIVE)

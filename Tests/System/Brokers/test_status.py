@@ -7,6 +7,7 @@ import unittest
 from urllib.parse import quote
 
 from harness import eventually
+
 from .receiver import WebhookFixture
 
 

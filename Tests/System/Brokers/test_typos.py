@@ -4,9 +4,10 @@
 import unittest
 
 import psycopg
-from . import suite
 from harness import eventually
 from harness.brokers import Postgres
+
+from . import suite
 
 
 class TypoTests(suite.Fixture, unittest.TestCase):

@@ -7,9 +7,9 @@ import threading
 import time
 import unittest
 
-from . import faults
-from . import suite
 from harness import eventually, free_port
+
+from . import faults, suite
 from .receiver import SECRET, Handler, WebhookFixture, new_secret
 
 

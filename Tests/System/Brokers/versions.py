@@ -1,14 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Selects the tests that run against a second version of a target."""
+"""Selects the tests that run against conda-forge's version of a target."""
 
+import functools
 import unittest
 
-from . import suite
+import pytest
+from harness.brokers import CONDA_PREFIX
 
 
-def select(tests, sensitive):
-    """Return all tests with --long or -k, and otherwise those with the given names."""
-    if suite.KILL_ROUNDS > 1 or unittest.defaultTestLoader.testNamePatterns:
-        return tests
-    by_name = {test.id().rpartition(".")[2]: test for group in tests for test in group}
-    return unittest.TestSuite(by_name[name] for name in sensitive)
+def second_version(sensitive):
+    """A class decorator that moves all inherited tests to the release level, except those with the given names."""
+
+    def decorate(cls):
+        names = set(unittest.defaultTestLoader.getTestCaseNames(cls))
+        assert names >= set(sensitive), f"no such tests: {set(sensitive) - names}"
+        for name in sorted(names - set(sensitive)):
+            setattr(cls, name, pytest.mark.release(_copy(getattr(cls, name))))
+        return pytest.mark.skipif(not CONDA_PREFIX.exists(), reason="needs micromamba")(cls)
+
+    return decorate
+
+
+def _copy(test):
+    """A mark on the inherited function would apply to the base class too."""
+    return functools.wraps(test)(lambda self: test(self))

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Uses a server through the client that openapi-python-client generates from its own description: Tests/System/Clients/run calls it."""
+"""Uses a server through the client that openapi-python-client generates from its own description: test_openapi.py calls it."""
 import io
 import re
 import sys

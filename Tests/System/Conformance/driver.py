@@ -5,14 +5,14 @@ import json
 import os
 import queue
 import subprocess
-import sys
 import threading
 from pathlib import Path
 
 from harness import BIN, TOP, eventually
 
 _FOLDER = Path(__file__).with_name("drivers")
-_PYTHON = [sys.executable, _FOLDER / "python_driver.py"]
+# The virtual environment may have a newer httpx than Debian.
+_PYTHON = ["/usr/bin/python3", _FOLDER / "python_driver.py"]
 COMMANDS = {
     "javascript": ["node", _FOLDER / "javascript.js"],
     "python": [*_PYTHON, "sync"],

@@ -8,8 +8,9 @@ import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from .driver import COMMANDS, Driver
 from harness import Sandbox, eventually
+
+from .driver import COMMANDS, Driver
 from .shop import Shop, url, write
 
 NAMES = os.environ.get("CONFORMANCE_DRIVERS", "").split() or list(COMMANDS)

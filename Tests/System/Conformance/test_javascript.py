@@ -2,16 +2,17 @@
 """What only the JavaScript package has: its installation, Node's queue, and pages with their service workers."""
 
 import json
-import os
 import shutil
 import signal
 import unittest
 from pathlib import Path
 
-from harness import TOP, Sandbox, eventually
+import pytest
+from harness import TOP, Sandbox, eventually, old_programs
 from harness.webdriver import chromium
 from partitions.checker import slot
 from partitions.fleet import Fleet
+
 from .shop import Shop, url
 
 SOURCES = Path(__file__).with_name("javascript")
@@ -126,9 +127,9 @@ class OtherMeshes(unittest.TestCase):
             "centre.js", f"https://localhost:{server.http_port}", shops[0], shops[1], NODE_EXTRA_CA_CERTS="tls.crt"
         )
 
-    @unittest.skipUnless("HOLDFAST_OLD_BIN" in os.environ, "set HOLDFAST_OLD_BIN to the programs of an earlier release")
+    @pytest.mark.release
     def test_new_features_go_to_the_upgraded_server(self):
-        shop = Shop(self.sandbox, Path(os.environ["HOLDFAST_OLD_BIN"]))
+        shop = Shop(self.sandbox, old_programs("b074268e"))
         self.node("upgrade.js", url(shop.a), shop.token)
         shop.b.stop()
         self.node("upgrade.js", url(shop.a), shop.token, "alone")

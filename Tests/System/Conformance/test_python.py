@@ -9,8 +9,12 @@ import sys
 import unittest
 from pathlib import Path
 
+import pytest
 from harness import TOP, Sandbox
+
 from .shop import Shop, url, write
+
+pytestmark = pytest.mark.online
 
 PACKAGE = "Sources/Client/Python"
 
@@ -21,7 +25,7 @@ class Python(unittest.TestCase):
         cls.sandbox = cls.enterClassContext(Sandbox())
         cls.shop = Shop(cls.sandbox)
         cls.python = cls.sandbox.path / "venv/bin/python"
-        subprocess.run(["python3", "-m", "venv", cls.sandbox.path / "venv"], check=True)
+        subprocess.run([sys.executable, "-m", "venv", cls.sandbox.path / "venv"], check=True)
 
     def setUp(self):
         self.shop.revive()
@@ -56,7 +60,7 @@ class Python(unittest.TestCase):
         servers = [url(self.shop.a).replace("http:", "https:"), url(self.shop.b)]
         read = f"holdfast.AsyncSite({servers}, {self.shop.token!r}).get('carts', 'marker')"
         code = f"import asyncio, holdfast; print(asyncio.run({read}).value)"
-        self.assertEqual(subprocess.check_output([sys.executable, "-c", code], cwd=TOP / PACKAGE), b"1\n")
+        self.assertEqual(subprocess.check_output(["/usr/bin/python3", "-c", code], cwd=TOP / PACKAGE), b"1\n")
 
     def test_details_with_the_package_from_a_wheel(self):
         self.pip("wheel", "--no-deps", f"--wheel-dir={self.sandbox.path}", TOP / PACKAGE)

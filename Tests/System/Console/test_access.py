@@ -4,10 +4,11 @@
 import time
 from pathlib import Path
 
-from .console import OPERATOR, ConsoleTest, origin, publish, token
 from harness import eventually, free_port
 from harness.webdriver import LAN_HOST
 from selenium.webdriver.common.keys import Keys
+
+from .console import OPERATOR, ConsoleTest, origin, publish, token
 
 
 class Access(ConsoleTest):

@@ -3,9 +3,10 @@
 
 from urllib.parse import quote
 
-from .console import OPERATOR, ConsoleTest, token
 from harness import eventually
 from selenium.webdriver.common.keys import Keys
+
+from .console import OPERATOR, ConsoleTest, token
 
 
 class Data(ConsoleTest):

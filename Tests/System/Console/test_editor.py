@@ -8,10 +8,11 @@ import time
 from datetime import datetime
 from urllib.parse import quote
 
-from .console import OPERATOR, ConsoleTest, on_every_screen, token
 from harness import eventually
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.select import Select
+
+from .console import OPERATOR, ConsoleTest, on_every_screen, token
 
 JSON = {"Content-Type": "application/json"}
 BIG = "9007199254740993"

@@ -8,8 +8,9 @@ import shutil
 import signal
 from pathlib import Path
 
-from .console import ConsoleTest
 from harness import Server, eventually, request
+
+from .console import ConsoleTest
 
 
 class ExampleShop(ConsoleTest):

@@ -8,12 +8,13 @@ import shutil
 import signal
 import subprocess
 import time
-import unittest
 from contextlib import contextmanager
 
-from .console import OPERATOR, ConsoleTest, origin, publish, token
+import pytest
 from harness import eventually
 from selenium.webdriver.common.keys import Keys
+
+from .console import OPERATOR, ConsoleTest, origin, publish, token
 
 
 @contextmanager
@@ -258,7 +259,7 @@ class Health(ConsoleTest):
         self.start(kitchen)
         self.see("Everything is working.", within="main:not(.stale) h1")
 
-    @unittest.skipUnless(os.geteuid() == 0, "mounting a small disk needs root")
+    @pytest.mark.root
     def test_with_a_full_disk(self):
         with (self.disk / "filler").open("wb") as filler:
             os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(self.disk).free)

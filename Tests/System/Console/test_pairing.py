@@ -4,9 +4,10 @@
 import subprocess
 from pathlib import Path
 
-from .console import OPERATOR, ConsoleTest, on_every_screen, origin, publish, start_with_clock_offset, token
 from harness import Mesh, Sandbox, eventually, free_port
 from harness.webdriver import LAN_HOST
+
+from .console import OPERATOR, ConsoleTest, on_every_screen, origin, publish, start_with_clock_offset, token
 
 NOTHING_STORED = ["", {}, {}]
 

@@ -3,9 +3,10 @@
 
 import time
 
-from .console import OPERATOR, ConsoleTest, token
 from harness import Sandbox, eventually
 from partitions.fleet import Fleet
+
+from .console import OPERATOR, ConsoleTest, token
 
 
 class Partitions(ConsoleTest):

@@ -5,11 +5,12 @@ import tempfile
 import time
 from pathlib import Path
 
-from .console import OPERATOR, ConsoleTest, on_every_screen, token
 from harness import eventually, free_port
 from harness.webdriver import LAN_HOST
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.select import Select
+
+from .console import OPERATOR, ConsoleTest, on_every_screen, token
 
 ODD_NAME = "offers/café #1 100%.txt"
 PAGE = {"index.html": '<body><script src="menu.js"></script>'}

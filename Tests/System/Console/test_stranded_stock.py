@@ -2,10 +2,10 @@
 """A manager releases the counter rights of a dead server while the centre is down."""
 
 import signal
-import unittest
+
+from harness import eventually
 
 from .console import OPERATOR, ConsoleTest, token
-from harness import eventually
 
 
 class StrandedStock(ConsoleTest):
@@ -31,7 +31,3 @@ class StrandedStock(ConsoleTest):
         self.confirm("Release")
         self.see("Released to soho/office")
         self.assertEqual(office.admin("GET", "/v1/rights/stock/soup").json()["holders"][0]["rights"], 10)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -6,10 +6,11 @@ import re
 from datetime import UTC, datetime
 from urllib.parse import quote
 
-from .console import OPERATOR, ConsoleTest, on_every_screen, start_with_clock_offset, token
 from harness import eventually
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.select import Select
+
+from .console import OPERATOR, ConsoleTest, on_every_screen, start_with_clock_offset, token
 
 BIG = 9007199254740993
 PRODUCTS = {

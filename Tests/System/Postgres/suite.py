@@ -3,19 +3,13 @@
 
 import itertools
 import json
-import os
 import unittest
-from pathlib import Path
 
 from harness import Mesh, Sandbox, eventually
 from harness.pgcluster import Centre, Database, Proxy, url_of
 
 NDJSON = {"Accept": "application/x-ndjson"}
 numbers = itertools.count(1)
-OLD = Path(os.environ.get("HOLDFAST_OLD_POSTGRES_BIN", ""))
-needs_old = unittest.skipUnless(
-    OLD.name, "set HOLDFAST_OLD_POSTGRES_BIN to the programs of release 0.2.0 with PostgreSQL"
-)
 
 
 def put(server, path, value, query=""):

@@ -6,6 +6,7 @@ import subprocess
 
 from harness import eventually
 from harness.pgcluster import Database, Fault, Replica, url_of
+
 from .suite import StoreTest, put
 
 ORDERS = "scope = 'orders@site/hq'"

@@ -5,8 +5,10 @@ import signal
 import sqlite3
 from contextlib import closing
 
-from harness import eventually
-from .suite import OLD, StoreTest, needs_old, put
+import pytest
+from harness import eventually, old_programs
+
+from .suite import StoreTest, put
 
 
 def has_bytes(host, text):
@@ -138,11 +140,11 @@ class Indexes(StoreTest):
         for host in centre.hosts:
             self.await_index(host, "new", "tom")
 
-    @needs_old
+    @pytest.mark.release
     def test_the_index_follows_a_holder_of_release_0_2_0(self):
         centre = self.centre(standbys=1)
         old, new = centre.hosts
-        old.programs = OLD
+        old.programs = old_programs("b074268e")
         centre.start()
         self.define(old)
         self.fill(old, "alice", "tom")

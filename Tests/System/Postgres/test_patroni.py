@@ -8,9 +8,14 @@ import sys
 import time
 from pathlib import Path
 
+import pytest
 from harness import eventually, free_port, request
 from harness.pgcluster import url_of
+
 from .suite import StoreTest, put
+
+# Patroni's Raft port binds every interface.
+pytestmark = [pytest.mark.release, pytest.mark.root]
 
 PROGRAMS = max(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda path: float(path.parent.name))
 

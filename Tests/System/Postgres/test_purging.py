@@ -2,6 +2,7 @@
 """Retention and erasure delete rows from the database."""
 
 from harness import eventually
+
 from .suite import StoreTest, put
 
 

@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from harness import eventually
 from harness.pgcluster import Database, PgBouncer, Replica, url_of
+
 from .suite import StoreTest, put
 
 WAITING = "FROM pg_stat_activity WHERE wait_event = 'SyncRep'"

@@ -5,6 +5,7 @@ import re
 import time
 
 from harness import TOP, eventually
+
 from .suite import StoreTest, put
 
 SAMPLES = "SELECT count(*) FROM pg_stats WHERE tablename = 'record' AND attname IN ('key', 'bytes')"

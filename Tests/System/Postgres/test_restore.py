@@ -6,6 +6,7 @@ import shlex
 
 from harness import TOP, Server, eventually
 from harness.pgcluster import Centre, url_of
+
 from .suite import StoreTest, put
 
 MISSING = "store is missing or incomplete"

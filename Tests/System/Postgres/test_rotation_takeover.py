@@ -2,6 +2,7 @@
 """The result of a key rotation when the lease holder does not return from its restart."""
 
 from harness import eventually
+
 from .suite import StoreTest
 
 

@@ -4,9 +4,11 @@
 import signal
 import time
 
-from harness import Server, eventually
+import pytest
+from harness import Server, eventually, old_programs
 from harness.pgcluster import Centre
-from .suite import OLD, StoreTest, digests, needs_old, put
+
+from .suite import StoreTest, digests, put
 
 
 class Snapshots(StoreTest):
@@ -76,11 +78,11 @@ class Snapshots(StoreTest):
         Centre(copy, centre.url.removesuffix("holdfast") + "copy", centre.number, standbys=0).start()
         self.assert_merged(centre, "copy")
 
-    @needs_old
+    @pytest.mark.release
     def test_release_0_2_0_takes_over_only_merged_tables(self):
         centre = self.centre(standbys=1)
         new, old = centre.hosts
-        old.programs = OLD
+        old.programs = old_programs("b074268e")
         centre.start()
         self.define(new)
         with self.snapshot():

@@ -8,6 +8,7 @@ from harness import eventually
 from harness.brokers import Certificates
 from harness.brokers.servers import PASSWORD
 from harness.pgcluster import Database, PgBouncer, url_of
+
 from .suite import StoreTest, digests, put
 
 

@@ -4,9 +4,11 @@
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import eventually
+import pytest
+from harness import eventually, old_programs
 from harness.pgcluster import Fault, url_of
-from .suite import OLD, StoreTest, issues, needs_old, put
+
+from .suite import StoreTest, issues, put
 
 
 class Takeover(StoreTest):
@@ -58,10 +60,10 @@ class Takeover(StoreTest):
         centre.launch(hq, "--store-standbys=0")
         self.assertNotIn("standby_missing", issues(centre.holder()))
 
-    @needs_old
+    @pytest.mark.release
     def test_the_lease_passes_to_release_0_2_0_and_back(self):
         centre = self.centre(standbys=1)
-        centre.hosts[1].programs = OLD
+        centre.hosts[1].programs = old_programs("b074268e")
         centre.start()
         holder = centre.hosts[0]
         self.define(holder)

@@ -2,12 +2,11 @@
 """Writes tables with csv, XlsxWriter and openpyxl."""
 
 import csv
-import importlib
-import pickle
-import subprocess
-import sys
 from dataclasses import dataclass, field
 from pathlib import Path
+
+import openpyxl
+import xlsxwriter
 
 
 @dataclass
@@ -34,8 +33,8 @@ class Table:
 
 
 def write(tables):
-    """Runs the writers in the system's interpreter, for which Debian installs them."""
-    subprocess.run(["/usr/bin/python3", __file__], input=pickle.dumps(tables), check=True)
+    for table in tables:
+        {"csv": write_csv, "xlsxwriter": write_xlsxwriter, "openpyxl": write_openpyxl}[table.writer](table)
 
 
 def write_csv(table):
@@ -46,7 +45,7 @@ def write_csv(table):
 
 def write_xlsxwriter(table):
     options = {"strings_to_formulas": False, "strings_to_urls": False, **table.options}
-    with importlib.import_module("xlsxwriter").Workbook(table.path, options) as book:
+    with xlsxwriter.Workbook(table.path, options) as book:
         sheet = book.add_worksheet()
         styles = {}
         for line, column, cell in table.cells():
@@ -62,12 +61,7 @@ def write_xlsxwriter(table):
 
 
 def write_openpyxl(table):
-    book = importlib.import_module("openpyxl").Workbook(**table.options)
+    book = openpyxl.Workbook(**table.options)
     for line, column, cell in table.cells():
         book.active.cell(line + 1, column + 1, cell.formula or cell.value).number_format = cell.format
     book.save(table.path)
-
-
-if __name__ == "__main__":
-    for one in pickle.load(sys.stdin.buffer):
-        {"csv": write_csv, "xlsxwriter": write_xlsxwriter, "openpyxl": write_openpyxl}[one.writer](one)

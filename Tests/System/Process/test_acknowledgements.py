@@ -1,14 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """A write is on the servers that its acknowledgement names, whichever neighbour hangs or runs an earlier release."""
 
-import os
 import signal
 import unittest
-from pathlib import Path
 
-from harness import Mesh, Sandbox, eventually
-
-OLD = os.environ.get("HOLDFAST_OLD_BIN")
+import pytest
+from harness import Mesh, Sandbox, eventually, old_programs
 
 
 class Acknowledgements(unittest.TestCase):
@@ -46,9 +43,9 @@ class Acknowledgements(unittest.TestCase):
             finally:
                 quickest.process.send_signal(signal.SIGCONT)
 
-    @unittest.skipUnless(OLD, "HOLDFAST_OLD_BIN is not set")
+    @pytest.mark.release
     def test_an_earlier_release_acknowledges_and_is_acknowledged(self):
-        new, old = self.start_site(None, Path(OLD))
+        new, old = self.start_site(None, old_programs("2662e05"))
         for turn in range(10):
             self.write(new, f"new{turn}", [old])
             self.write(old, f"old{turn}", [new])

@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Every command shows the same assessment, and names the server and the part at fault."""
 
-import os
 import shutil
 import subprocess
-import sys
 import unittest
 from pathlib import Path
 
+import pytest
 from harness import Mesh, Sandbox, Server, eventually
+from harness.namespaces import isolated
 
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
 
@@ -107,6 +107,7 @@ class Scope(Case):
             shop.start(self.seeds)
         self.wait_for(self.centre, "check --fleet", 0, "3 sites")
 
+    @pytest.mark.smoke
     def test_a_shop_lists_itself_and_the_centre(self):
         eventually(lambda: self.second.http("PUT", "/v1/records/notes/x", b"1").status == 201, "the namespace")
         eventually(lambda: self.first.http("GET", "/v1/records/notes/x").status == 200, "the other shop's note")
@@ -185,7 +186,6 @@ class Host(Case):
             check=True,
         )
 
-    @unittest.skipUnless(FAKETIME, "needs libfaketime")
     def test_the_centre_names_the_clock_of_a_shop_with_one_link(self):
         shop = self.join("s1", "a")
         environment = self.sandbox.env
@@ -202,21 +202,11 @@ class Host(Case):
         self.assertEqual(peers(self.centre)["hq/centre"]["health"]["state"], "ok")
 
 
+@pytest.mark.root
 class Firewall(Case):
-    def run(self, result=None):
-        """Runs in a network namespace of its own, because it changes the firewall."""
-        if "HOLDFAST_OWN_NETWORK" not in os.environ:
-            return unittest.FunctionTestCase(self.run_in_namespace, description=self.id()).run(result)
-        subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-        return super().run(result)
-
-    def run_in_namespace(self):
-        if os.geteuid() != 0 or not shutil.which("nft"):
-            self.skipTest("needs root and nft")
-        environment = os.environ | {"HOLDFAST_OWN_NETWORK": "1", "PYTHONPATH": os.pathsep.join(sys.path)}
-        command = ["unshare", "--net", sys.executable, "-m", "unittest", self.id()]
-        result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-        self.assertEqual(result.returncode, 0, result.stderr)
+    def setUp(self):
+        self.enterContext(isolated())
+        super().setUp()
 
     def test_a_neighbour_that_answers_only_udp_has_its_port_named(self):
         first, second = self.join("s1", "a"), self.join("s1", "b")

@@ -6,7 +6,7 @@ import signal
 import unittest
 
 from harness import Mesh, Sandbox, eventually
-from harness.clock import FAKETIME, start_shifted
+from harness.clock import start_shifted
 
 
 def age_in_hours(server):
@@ -18,7 +18,6 @@ def overdue(server, command="check"):
     return set(re.findall(r"a backup of (\S+) is overdue", server.ctl(*command.split(), check=False).stdout))
 
 
-@unittest.skipUnless(FAKETIME, "needs libfaketime")
 class BackupAge(unittest.TestCase):
     def setUp(self):
         self.mesh = Mesh(self.enterContext(Sandbox()))

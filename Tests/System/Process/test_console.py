@@ -11,7 +11,8 @@ import signal
 import unittest
 from pathlib import Path
 
-from harness import TOP, Mesh, Sandbox, Server, eventually, request
+import pytest
+from harness import TOP, Mesh, Sandbox, Server, eventually, old_programs, request
 
 VIEWING = ["GET /v1/why/centre", "GET /v1/discovery", "POST /v1/ask/centre?question=logs"]
 ACTING = ["POST /v1/sync", "POST /v1/content/verify/page"]
@@ -208,12 +209,12 @@ class Console(unittest.TestCase):
         self.assertEqual(self.centre.http("GET", "/v1/whoami", headers=auth).status, 401)
 
 
-@unittest.skipUnless("HOLDFAST_OLD_BIN" in os.environ, "set HOLDFAST_OLD_BIN to the programs of release 2662e05")
+@pytest.mark.release
 class MixedReleases(unittest.TestCase):
     def test_an_old_server_replicates_operator_tokens_and_grants_nothing_for_them(self):
         mesh = Mesh(self.enterContext(Sandbox()))
         new, old = mesh.join("new"), Server(mesh.sandbox, "old")
-        old.programs = Path(os.environ["HOLDFAST_OLD_BIN"])
+        old.programs = old_programs("2662e05")
         old.ctl("join", mesh.ticket("old"), f"--data={old.data}")
         new.start()
         old.start(f"--mesh-seeds={new.address}")

@@ -14,6 +14,7 @@ import unittest
 from contextlib import closing
 from pathlib import Path
 
+import pytest
 from harness import Mesh, Sandbox, eventually
 
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
@@ -217,6 +218,7 @@ class Damage(Content):
         self.shop.wait_for_log("content_changed")
         self.await_repair({"video.mp4": video})
 
+    @pytest.mark.smoke
     def test_a_lost_manifest_is_fetched_again(self):
         files = {"index.html": b"menu", "price": b"4.50"}
         self.publish(files, at=[self.shop])
@@ -305,7 +307,6 @@ class Waiting(Content):
         self.await_status(shop, phase="fetching", reason="no connected server offers")
 
 
-@unittest.skipUnless(FAKETIME, "needs libfaketime")
 class Clocks(Content):
     def start(self, server, clock, *flags):
         # libfaketime hides the command line from a Swift program, so the settings go into the environment.

@@ -1,16 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Idempotency keys survive the step between schemas 12 and 13, in both directions."""
 
-import os
 import shutil
 import signal
 import sqlite3
 import subprocess
 import unittest
 from contextlib import closing
-from pathlib import Path
 
-from harness import Mesh, Sandbox
+from harness import Mesh, Sandbox, is_release_check, old_programs
 
 
 class Downgrade(unittest.TestCase):
@@ -45,7 +43,7 @@ class Downgrade(unittest.TestCase):
         self.assertIn("from schema 13 to 12", server.ctl("downgrade").stdout)
         self.assertIn("needs no downgrade", server.ctl("downgrade").stdout)
         self.assertEqual(self.version_and_index_count(), (12, 1))
-        for programs in (Path(os.environ.get("HOLDFAST_OLD_BIN", server.programs)), server.programs):
+        for programs in (old_programs("2662e05") if is_release_check() else server.programs, server.programs):
             server.programs = programs
             if self.sandbox.run(programs / "meshd", "--version").stdout.strip() == "0.1.0":
                 self.first = len(self.tags)  # It recognises no key that 0.2.0 or later has stored.

@@ -12,7 +12,8 @@ import threading
 import unittest
 from pathlib import Path
 
-from harness import Mesh, Sandbox, eventually, find_bytes
+import pytest
+from harness import Mesh, Sandbox, eventually, find_bytes, old_programs
 
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
 
@@ -265,7 +266,6 @@ class AbsentServers(Fleet):
         self.assert_gone([self.centre, self.shop], ["frank"])
 
 
-@unittest.skipUnless(FAKETIME, "needs libfaketime")
 class WrongClocks(Fleet):
     def start_with_clock(self, server, offset):
         # libfaketime hides the command line from a Swift program, so the settings go into the environment.
@@ -298,13 +298,13 @@ class WrongClocks(Fleet):
         self.assertIn("ahead of the server's", refused.stderr)
 
 
-@unittest.skipUnless("HOLDFAST_OLD_BIN" in os.environ, "set HOLDFAST_OLD_BIN to the programs of release 2662e05")
+@pytest.mark.release
 class RollingUpgrade(Fleet):
     def test_an_old_server_keeps_replicating_and_erases_after_its_upgrade(self):
         self.namespace("members")
         self.namespace("points", "counter", "site")
         old, neighbour = self.mesh.join("old", "s2"), self.mesh.join("neighbour", "s2")
-        old.programs = Path(os.environ["HOLDFAST_OLD_BIN"])
+        old.programs = old_programs("2662e05")
         self.link(old)
         put(self.centre, "members/judy", "judy-value")
         self.await_bytes(old, ["judy-value"])

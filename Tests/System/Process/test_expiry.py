@@ -2,20 +2,18 @@
 """Records with a time to live. To show that a key stays, a test waits for a later one to expire."""
 
 import json
-import os
 import signal
 import sqlite3
 import time
 import unittest
 from contextlib import closing
 from datetime import UTC, datetime
-from pathlib import Path
 
-from harness import Mesh, Sandbox, eventually
-from harness.clock import FAKETIME, start_shifted
+import pytest
+from harness import Mesh, Sandbox, eventually, old_programs
+from harness.clock import start_shifted
 
 PATCH = {"Content-Type": "application/merge-patch+json"}
-OLD = os.environ.get("HOLDFAST_OLD_BIN")
 YEARS = 5 * 365 * 24
 
 
@@ -175,7 +173,7 @@ class Shop(unittest.TestCase):
         self.shop = [self.mesh.join(name, "s1") for name in names]
         for server in self.shop:
             if server.name == "old":
-                server.programs = Path(OLD)
+                server.programs = old_programs("2662e05")
             server.start(self.seeds(server))
             wait_for(server, "carts", 200)
             server.wait_until_caught_up()
@@ -228,7 +226,6 @@ class Shop(unittest.TestCase):
         restored = self.centre.admin("GET", "/v1/records/people/ann?site=s1")
         self.assertEqual((restored.json(), restored.headers["Mesh-Expires"]), ({"a": 1}, None))
 
-    @unittest.skipUnless(FAKETIME, "needs libfaketime")
     def test_an_unsent_renewal_keeps_its_age_over_a_restart(self):
         (till,) = self.open("till")
         put(till, "people/ann?ack=central&wait=30s", {"a": 1})
@@ -239,7 +236,6 @@ class Shop(unittest.TestCase):
         start_shifted(till, 12, self.seeds(till))
         self.assertAlmostEqual(till.admin("GET", "/v1/status").json()["unsent_seconds"], 12 * 3600, delta=600)
 
-    @unittest.skipUnless(FAKETIME, "needs libfaketime")
     def test_one_wrong_clock_changes_nothing_and_a_night_counts(self):
         (till,) = self.open("till")
 
@@ -262,7 +258,7 @@ class Shop(unittest.TestCase):
         restart(till, 12)
         eventually(lambda: [r["key"] for r in get(till, "carts").json()["records"]] == ["week"], "the morning")
 
-    @unittest.skipUnless(OLD, "set HOLDFAST_OLD_BIN to the programs of an earlier release")
+    @pytest.mark.release
     def test_an_older_server_replicates_the_value_and_its_expiry(self):
         new, old = self.open("new", "old")
         for path in ("carts/hold", "people/hold"):

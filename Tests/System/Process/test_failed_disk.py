@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """A server whose disk hangs, turns read-only or fills up, or that runs out of descriptors.
 
-Each test has its own ext4 image on a loop device, in a mount namespace private to this process.
+Each test has its own ext4 image on a loop device, in a mount namespace private to this module.
 """
 
 import contextlib
-import ctypes
 import errno
 import http.client
 import itertools
@@ -19,21 +18,19 @@ import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from faults.disk import frozen
 from harness import Mesh, Sandbox, eventually
 
-CLONE_NEWNS = 0x20000
+pytestmark = [
+    pytest.mark.root,
+    pytest.mark.skipif(not os.path.exists("/dev/loop-control"), reason="needs loop devices"),
+]
 QUERY = "/v1/records/menu?name=eq.first"
 DIAGNOSTICS = [
     *("/v1/status", "/v1/peers", "/v1/peers?max_age=5", "/v1/sites", "/v1/why/shop", "/metrics"),
     *("/v1/content", "/v1/history", "/v1/events", "/v1/namespaces", "/v1/whoami", "/v1/servers", "/livez"),
 ]
-
-
-def setUpModule():
-    if not os.path.exists("/dev/loop-control") or ctypes.CDLL(None).unshare(CLONE_NEWNS) != 0:
-        raise unittest.SkipTest("a loop device in a private mount namespace needs root")
-    run("mount", "--make-rprivate", "/")
 
 
 def run(*command):

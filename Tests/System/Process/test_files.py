@@ -11,15 +11,14 @@ import socket
 import time
 import unittest
 from contextlib import closing
-from pathlib import Path
 
-from harness import Mesh, Sandbox, eventually, find_bytes
+import pytest
+from harness import Mesh, Sandbox, eventually, find_bytes, old_programs
 
 CHUNK = 65536
 SLOW_CHUNKS = 100  # Storing these takes long enough to be interrupted.
 HEAD = "application/vnd.holdfast.file+json"
 GRACE = "--files-grace=1"
-OLD = os.environ.get("HOLDFAST_OLD_BIN")
 
 
 def content(chunks=3):
@@ -249,6 +248,7 @@ class TwoServers(FileTest):
         self.assertEqual(self.put(self.second, "a", body, retry).headers["ETag"], tag)
         self.assertEqual(stored_chunks(self.second, self.name), 20)
 
+    @pytest.mark.smoke
     def test_concurrent_uploads_are_siblings_until_one_is_chosen(self):
         bodies, repeated = [content(1), content(2)], content(4)
         self.second.stop()
@@ -362,10 +362,10 @@ class TwoServers(FileTest):
         self.put(self.first, "alice-key", b"again")
         self.wait_for_file(self.second, "alice-key", b"again")
 
-    @unittest.skipUnless(OLD, "set HOLDFAST_OLD_BIN")
+    @pytest.mark.release
     def test_an_older_server_replicates_files_and_erases_them_after_its_upgrade(self):
         old, body = self.mesh.join("old", "s1"), content()
-        old.programs = Path(OLD)
+        old.programs = old_programs("2662e05")
         old.start("--mesh-seeds", self.first.address)
         for key, value in [("kept", body), ("erased", b"<private>" * 100), ("deleted", content())]:
             self.put(self.first, key, value)

@@ -7,10 +7,9 @@ import shutil
 import unittest
 from pathlib import Path
 
-from harness import Mesh, Sandbox, Server, eventually, find_bytes
+import pytest
+from harness import Mesh, Sandbox, Server, eventually, find_bytes, old_programs
 from harness.sandbox import free_port
-
-OLD = os.environ.get("HOLDFAST_OLD_BIN")
 
 
 class Fleet(unittest.TestCase):
@@ -315,10 +314,13 @@ class Seeds(Fleet):
         self.seeds_become({"a": "applied"})
 
 
-@unittest.skipUnless(OLD, "set HOLDFAST_OLD_BIN to the programs of release 2662e05")
+@pytest.mark.release
 class OldServers(Fleet):
     def test_an_old_server_is_named_and_keeps_replicating(self):
-        old, member = self.edge("a", "s1", programs=OLD), self.edge("b", "s2", "--group=north", programs=OLD)
+        old, member = (
+            self.edge("a", "s1", programs=old_programs("2662e05")),
+            self.edge("b", "s2", "--group=north", programs=old_programs("2662e05")),
+        )
         self.assertIn("too old", self.sandbox.run("meshctl", "seeds", "show", f"--data={old.data}", check=False).stderr)
         self.assertIn("s2/b would reject", self.centre.ctl("group", "add", "north", "s1", check=False).stderr)
         self.assertIn("upgraded: s1/a", self.centre.ctl("group", "add", "north", "s1", "--force").stderr)
@@ -346,7 +348,7 @@ class OldServers(Fleet):
         # After a downgrade, it holds records of a namespace that its links cannot carry.
         old.stop()
         old.ctl("downgrade")
-        old.programs = Path(OLD)
+        old.programs = old_programs("2662e05")
         self.put(self.centre, "menu/missed-again")
         old.start()
         self.receives(old, "menu/missed-again")

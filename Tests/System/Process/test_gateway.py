@@ -6,10 +6,11 @@ import shutil
 import subprocess
 import unittest
 
+import pytest
 from harness import Mesh, Sandbox, eventually
 
 
-@unittest.skipUnless(os.geteuid() == 0, "mounting a small disk needs root")
+@pytest.mark.root
 class GatewayTests(unittest.TestCase):
     def test_a_neighbour_takes_over_from_a_full_gateway(self) -> None:
         sandbox = self.enterContext(Sandbox())

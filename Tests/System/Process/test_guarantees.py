@@ -1,18 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """The exceptions in Guarantees.md that follow from writing on both sides of a partition."""
 
-import os
 import unittest
-from pathlib import Path
 
-from harness import Mesh, Sandbox, eventually
+import pytest
+from harness import Mesh, Sandbox, eventually, old_programs
 
 PATCH = {"Content-Type": "application/merge-patch+json"}
-OLD = os.environ.get("HOLDFAST_OLD_BIN")
 # A cell lists its last 64 increments, and these push an earlier one out.
 LATER = 66
 
 
+@pytest.mark.smoke
 class BothSides(unittest.TestCase):
     """Each server writes while the other is stopped. The tests look at the result after they have met."""
 
@@ -158,9 +157,9 @@ class Retries(unittest.TestCase):
         self.start(first)
         eventually(lambda: all(server.http("GET", path).status == 404 for server in self.site), "the deletion")
 
-    @unittest.skipUnless(OLD, "set HOLDFAST_OLD_BIN to the programs of release 2662e05 or b074268e")
+    @pytest.mark.release
     def test_older_servers_keep_the_double_count(self):
-        self.create_site(Path(OLD))
+        self.create_site(old_programs("2662e05"))
         self.count_twice_through_the_centre()
         self.meet()
         self.assertEqual([self.value(server) for server in self.site], [2000 + 2 * LATER] * 2)

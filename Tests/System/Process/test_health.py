@@ -4,6 +4,7 @@
 import datetime
 import unittest
 
+import pytest
 from harness import Mesh, Sandbox, eventually
 
 
@@ -19,6 +20,7 @@ class Health(unittest.TestCase):
         server.start("--mesh-seeds", ",".join(seed.address for seed in (self.centre, *neighbours)))
         return server
 
+    @pytest.mark.smoke
     def test_new_server_serves_the_current_release_while_another_is_scheduled(self):
         page = self.sandbox.path / "web/index.html"
         page.parent.mkdir()
@@ -32,6 +34,7 @@ class Health(unittest.TestCase):
         eventually(lambda: "ready" in shop.ctl("content", "status", check=False).stdout, "the scheduled release")
         self.assertEqual(shop.http("GET", "/content/web/").body, b"today")
 
+    @pytest.mark.smoke
     def test_namespace_is_not_in_step_while_the_centre_is_unreachable(self):
         self.mesh.namespace(self.centre, "orders", "log", "site", "site")
         first = self.shop("first")

@@ -12,6 +12,7 @@ from decimal import Decimal
 from random import Random
 
 from harness import Mesh, Sandbox
+
 from .table_columns import KINDS, UNCALCULATED, Value
 from .table_writers import Table, write
 

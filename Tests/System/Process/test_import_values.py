@@ -6,6 +6,7 @@ import json
 import unittest
 
 from harness import Mesh, Sandbox
+
 from .table_writers import Cell, Table, write
 
 STOCK = "sku,name,qty\nA1,Soup,4\nA2,Tea,5\n"

@@ -7,6 +7,7 @@ import unittest
 import zipfile
 
 from harness import Mesh, Sandbox
+
 from .table_writers import Cell, Table, write
 
 SHEET = "xl/worksheets/sheet1.xml"

@@ -8,6 +8,7 @@ import unittest
 
 from harness import Mesh, Sandbox, Server, eventually
 from harness.commands import describe
+
 from .test_feed import put_all
 from .test_retention import keys, policy, rows
 

@@ -8,12 +8,12 @@ import subprocess
 import sys
 import unittest
 
+import pytest
 from harness import TOP, Mesh, Sandbox, eventually, free_port
 
 
 class ProxyTests(unittest.TestCase):
     def setUp(self) -> None:
-        subprocess.run([TOP / "cluster/packages", "tinyproxy-bin"], check=True)
         self.sandbox = self.enterContext(Sandbox())
         self.mesh = Mesh(self.sandbox)
         self.centre, self.site = self.mesh.join("centre"), self.mesh.join("shop", "s1")
@@ -55,12 +55,14 @@ class ProxyTests(unittest.TestCase):
             self.assertNotIn("hidden", result.stderr)
 
 
-@unittest.skipUnless(os.geteuid() == 0, "network namespaces need root")
+@pytest.mark.root
 class FaultyNetworkTests(unittest.TestCase):
     def test_a_commit_arrives_despite_dns_and_mtu_faults(self) -> None:
-        subprocess.run([TOP / "cluster/packages", "iproute2"], check=True)
         shape = ["--kbit=1000", "--rtt=0.04", "--loss=0", "--seconds=120"]
-        output = subprocess.check_output([sys.executable, "-m", "wan", "mtu-1400", "dns-dead", "dns-slow", *shape])
+        command = [sys.executable, "-m", "wan", "mtu-1400", "dns-dead", "dns-slow", *shape]
+        output = subprocess.check_output(
+            command, cwd=TOP / "tools/benchmarks", env=os.environ | {"PYTHONPATH": str(TOP / "tools")}
+        )
         cases = json.loads(output)["cases"]
         self.assertGreater(cases[0]["packets_dropped"], 0)
         for case in cases:

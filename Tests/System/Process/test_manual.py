@@ -1,11 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The checks of the manual detect what they are meant to."""
+"""The manual passes its checks, and they detect what they are meant to."""
 
 import tempfile
 import unittest
 from pathlib import Path
 
+import pytest
 from manual import links, tutorials
+
+
+@pytest.mark.parametrize("check", ["links", "tables", pytest.param("tutorials", marks=pytest.mark.root)])
+def test_the_manual_passes(command, check):
+    command("tools/manual/run", check)
 
 
 class ManualChecks(unittest.TestCase):

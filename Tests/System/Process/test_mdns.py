@@ -1,17 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """DNS-SD of a server with two interfaces, in a private network namespace."""
 
-import json
-import os
 import re
 import select
 import socket
 import struct
 import subprocess
-import sys
-import unittest
 from pathlib import Path
 
+import pytest
 from harness import Mesh, Sandbox, eventually
 
 INTERFACES = {"lan": ["10.9.1.1", "10.9.1.2"], "containers": ["10.9.2.1"]}
@@ -38,9 +35,9 @@ def ask(interface, names, seconds=1):
     return sorted(map(socket.inet_ntoa, addresses)), re.search(rb"holdfast-\w{8}", reply)[0].decode() + ".local"
 
 
-def observe():
-    """Runs inside the namespace."""
-    commands = ["link set lo up"]
+@pytest.mark.root
+def test_each_interface_announces_its_own_addresses_under_a_certified_name():
+    commands = []
     for name, addresses in INTERFACES.items():
         commands += [
             f"link add {name} type veth peer name {name}-end",
@@ -59,25 +56,8 @@ def observe():
         names = ["_printer._tcp.local"] * 30 + ["_holdfast._tcp.local"]
         found = {name: eventually(lambda name=name: ask(name, names), name, 20) for name in INTERFACES}
         # Each query has a new source port, by which the kernel may choose among sockets that share a port.
-        answers_all = all(ask("lan", names[-1:], seconds=10) for _ in range(12))
+        assert all(ask("lan", names[-1:], seconds=10) for _ in range(12))
         server.ctl("site", "certificate", "hq", "--host=10.9.1.1", "--keys=keys")
         check = sandbox.run("/usr/bin/openssl", "x509", "-in", "hq.crt", "-noout", "-checkhost", found["lan"][1])
-    addresses = {name: one[0] for name, one in found.items()}
-    print(json.dumps({"addresses": addresses, "certificate": check.stdout, "answers_all": answers_all}))
-
-
-class ServiceDiscovery(unittest.TestCase):
-    def test_each_interface_announces_its_own_addresses_under_a_certified_name(self):
-        unshare = ["unshare", "--net", *([] if os.geteuid() == 0 else ["--map-root-user"])]
-        if subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode != 0:
-            self.skipTest("network namespaces are not available")
-        result = subprocess.run([*unshare, sys.executable, __file__], capture_output=True, text=True, check=False)
-        self.assertEqual(result.returncode, 0, result.stderr)
-        observed = json.loads(result.stdout)
-        self.assertEqual(observed["addresses"], INTERFACES)
-        self.assertTrue(observed["answers_all"])
-        self.assertIn("does match", observed["certificate"])
-
-
-if __name__ == "__main__":
-    observe()
+    assert {name: one[0] for name, one in found.items()} == INTERFACES
+    assert "does match" in check.stdout

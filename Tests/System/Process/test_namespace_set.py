@@ -7,6 +7,7 @@ import subprocess
 import unittest
 
 from harness import Mesh, Sandbox, eventually
+
 from .test_feed import put_all
 from .test_retention import keys, policy
 

@@ -8,6 +8,7 @@ import subprocess
 import unittest
 from contextlib import suppress
 
+import pytest
 from harness import TOP, Sandbox, Server, eventually, find_bytes, free_port
 from partitions.fleet import Fleet
 
@@ -89,9 +90,8 @@ class OfflineUnlock(unittest.TestCase):
         shutil.copytree(self.shop.data, copy.data, ignore=shutil.ignore_patterns("*.sock", "*.sqlite*", "*.new"))
         self.assertIn("seems to be running", issue(self.centre, self.shop, start_offline(copy)["challenge"]).stderr)
 
+    @pytest.mark.root  # Loopback counts as a LAN only with multicast.
     def test_one_code_unlocks_the_site_and_cancels_the_other_codes(self):
-        if "MULTICAST" not in subprocess.check_output(["ip", "link", "show", "lo"], text=True):
-            self.skipTest("loopback counts as a LAN only after: ip link set lo multicast on")
         other = self.fleet.mesh.join("b", "shop", sealed=True)
         other.start("--mesh-seeds", f"{self.shop.address},{self.centre.address}")
 

@@ -2,6 +2,7 @@
 """The model of `cluster/chaos --operations` states the manual's promises, and its checker reports each broken one."""
 
 import io
+import os
 import signal
 import subprocess
 import sys
@@ -304,7 +305,10 @@ class Sequences(unittest.TestCase):
         self.assertEqual(parse(render(sequence)), sequence)
         self.assertEqual([parse(render(generate(seed, 1))).postgres for seed in (7, 8)], [False, True])
         command = [sys.executable, "-m", "operations", "--print", "--seed=7"]
-        self.assertEqual(parse(subprocess.check_output(command, text=True)), sequence)
+        env = os.environ | {"PYTHONPATH": str(TOP / "tools")}
+        self.assertEqual(
+            parse(subprocess.check_output(command, cwd=TOP / "Tests/System/Faults", env=env, text=True)), sequence
+        )
 
     def test_every_kind_occurs_unless_it_is_skipped(self):
         kinds = Counter(operation.kind for seed in range(20) for operation in generate(seed, 30, ["erase"]).operations)

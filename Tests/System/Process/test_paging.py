@@ -8,6 +8,7 @@ import sqlite3
 from contextlib import closing
 
 from harness import eventually
+
 from .test_queries import QueryCase
 
 FIELDS = ("kind", "price:number", "rank", "active", "tags", "sizes[]", "name")

@@ -11,9 +11,9 @@ import unittest
 from collections import Counter
 from contextlib import ExitStack, closing
 from http.client import HTTPConnection
-from pathlib import Path
 
-from harness import TOP, Sandbox, Server, eventually
+import pytest
+from harness import TOP, Sandbox, Server, eventually, old_programs
 from partitions.checker import Observations, slot, violations
 from partitions.fleet import Fleet, linked_centres
 from partitions.scenario import Scenario
@@ -76,11 +76,11 @@ class OldServers(unittest.TestCase):
         self.assertRegex(refused.stderr, r"too old: \w+/sealed .*, \w+/shop ")
         self.assertFalse((sandbox.path / "tickets").exists())
 
-    @unittest.skipUnless("HOLDFAST_OLD_BIN" in os.environ, "needs the programs of release 2662e05")
+    @pytest.mark.release
     def test_a_running_server_prevents_the_split_until_it_is_upgraded(self):
         fleet = Fleet(self.enterContext(Sandbox()))
         centre, shop = fleet.centres["hq"], Server(fleet.sandbox, "old")
-        shop.programs = Path(os.environ["HOLDFAST_OLD_BIN"])
+        shop.programs = old_programs("2662e05")
         shop.ctl("join", fleet.mesh.ticket("old", "s1"), f"--data={shop.data}")
         shop.start("--mesh-seeds", centre.address)
         fleet.mesh.namespace(centre, "orders", "log", "site", "site")

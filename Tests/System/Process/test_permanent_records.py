@@ -1,13 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Token revocations, drops and erasures outlive revocations, restores and changes of group."""
 
-import os
 import shutil
 import signal
 import unittest
-from pathlib import Path
 
-from harness import Mesh, Sandbox, eventually, find_bytes
+import pytest
+from harness import Mesh, Sandbox, eventually, find_bytes, old_programs
 
 
 def put(server, path, value="x", token=None):
@@ -144,9 +143,9 @@ class Revocation(Fleet):
         eventually(lambda: get(successor, "orders/1?site=s1") == 200, "the policy and the order at the successor")
         eventually(lambda: is_dropped(successor, "old") and is_dropped(shop, "old"), "the drop")
 
-    @unittest.skipUnless("HOLDFAST_OLD_BIN" in os.environ, "set HOLDFAST_OLD_BIN to the programs of release 2662e05")
+    @pytest.mark.release
     def test_reaches_an_old_server_with_the_token_revocation(self):
-        shop = self.server("a", "s1", programs=Path(os.environ["HOLDFAST_OLD_BIN"]))
+        shop = self.server("a", "s1", programs=old_programs("2662e05"))
         thief = self.server("b", "s1")
         token = self.token(shop, "pos")
         self.await_status(thief, token, 200, 201)
@@ -213,9 +212,9 @@ class Limits(Fleet):
         self.await_status(self.centre, token, 200, 201)
         self.assertEqual(removals(), [False] * 4)
 
-    @unittest.skipUnless("HOLDFAST_OLD_BIN" in os.environ, "set HOLDFAST_OLD_BIN to the programs of an older release")
+    @pytest.mark.release
     def test_an_old_centre_restores_a_revoked_policy_only_after_its_upgrade(self):
-        old = self.server("second", "hq", programs=Path(os.environ["HOLDFAST_OLD_BIN"]))
+        old = self.server("second", "hq", programs=old_programs("2662e05"))
         shop = self.server("a", "s1", old)
         self.assertEqual(put(shop, "orders/1"), 201)
 

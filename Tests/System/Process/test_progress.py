@@ -9,6 +9,7 @@ import time
 import unittest
 from pathlib import Path
 
+import pytest
 from harness import Mesh, Sandbox, eventually
 
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
@@ -106,8 +107,9 @@ class Progress(unittest.TestCase):
         self.assertEqual(self.centre.http("GET", "/v1/records/orders/24?site=s1").status, 200)
         self.wait_until_healthy()
 
-    @unittest.skipUnless(os.geteuid() == 0, "mounting a small disk needs root")
+    @pytest.mark.root
     def test_writes_that_a_linked_centre_cannot_store_are_reported_at_both_ends(self):
+        """This checks the wiring. StallThresholdTests.swift and HealthTests.swift check the rule in virtual time."""
         self.sandbox.env["MESH_STORE_VOLATILE"] = "true"
         disk = self.sandbox.path / "disk"
         disk.mkdir()
@@ -168,7 +170,6 @@ class Progress(unittest.TestCase):
             eventually(is_shown, f"the partition in the health of {neighbour}")
             self.assertEqual([one["code"] for one in status(server)["issues"]].count("centre_unreachable"), 1)
 
-    @unittest.skipUnless(FAKETIME, "needs libfaketime")
     def test_a_fast_clock_is_reported_as_ahead(self):
         self.centre.start()
         self.first.start("--mesh-seeds", self.centre.address)

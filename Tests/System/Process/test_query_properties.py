@@ -11,8 +11,9 @@ import unittest
 from collections import Counter
 from urllib.parse import quote, urlencode
 
-import query_model as model
 from harness import Mesh, Sandbox, eventually
+
+from . import query_model as model
 
 SEED = int(os.environ.get("QUERY_SEED", "1"))
 ROUNDS = int(os.environ.get("QUERY_ROUNDS", "100"))

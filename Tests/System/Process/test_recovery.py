@@ -11,6 +11,7 @@ import unittest
 from contextlib import closing, suppress
 from pathlib import Path
 
+import pytest
 from damage.faults import FAULTS, PAGE, overwrite
 from damage.trial import Trial, contents, put, wait_for_checkpoint, warnings
 from harness import Mesh, Sandbox, Server, eventually
@@ -74,12 +75,25 @@ class Storage(unittest.TestCase):
         self.assertNotIn("rebuilt", warnings(self.server))
 
     def test_a_killed_rebuild_is_repeated(self) -> None:
+        if subprocess.run(["strace", "-o", os.devnull, "true"]).returncode != 0:
+            self.skipTest("this machine does not allow ptrace")
         self.server.stop()
-        for delay in (0.02, 0.05, 0.1, 0.15, 0.2):
+        # The kills fall while the draft is written, before it is committed, and between the steps that install it.
+        for call, suffix in [
+            ("pwrite64", "-rebuilding-wal"),
+            ("pwrite64", "-rebuilding"),
+            ("/^rename", "-rebuilding"),
+            ("/^rename", ""),
+            ("/^rename", "-rebuilt"),
+        ]:
             overwrite(self.database, 0, bytes(PAGE))
+            kill = ["-f", f"--trace-path={self.database}{suffix}", f"--trace={call}", f"--inject={call}:signal=KILL"]
+            self.server.wrapper = ["strace", *kill]
             self.server.start(wait=False)
-            time.sleep(delay)  # Chooses the moment of the kill.
-            self.server.stop(signal.SIGKILL)
+            self.assertEqual(self.server.process.wait(60), -signal.SIGKILL, self.server.log.read_text())
+            drafts = [Path(f"{self.database}-{state}") for state in ("rebuilding", "rebuilt")]
+            self.assertTrue(any(draft.exists() for draft in drafts), f"no rebuild was under way at {call} {suffix}")
+            self.server.wrapper = ()
             self.server.start()
             self.assertEqual(contents(self.server), ORDERS)
             self.server.stop()
@@ -99,6 +113,7 @@ class Storage(unittest.TestCase):
         (self.server.data / "mesh.sqlite-recovery.json").unlink()
         eventually(lambda: "lost" not in warnings(self.server), "the warning to go")
 
+    @pytest.mark.smoke
     def test_a_scope_under_repair_is_not_presented_as_complete(self) -> None:
         till = self.mesh.join("till", "s1")
         till.start("--mesh-seeds", self.server.address)

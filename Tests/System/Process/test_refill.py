@@ -7,6 +7,7 @@ import time
 import unittest
 from contextlib import closing
 
+import pytest
 from damage.trial import warnings
 from harness import Mesh, Sandbox, eventually, free_port
 
@@ -213,6 +214,7 @@ class Access(SiteTestCase):
 
         eventually(is_decided, f"{server.name} to decide requests")
 
+    @pytest.mark.smoke
     def test_a_server_whose_database_was_removed_waits_for_a_peer(self):
         self.revoke()
         self.stop(self.centre, *self.site)

@@ -12,9 +12,10 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from harness import Mesh, Sandbox, eventually
-from harness.clock import FAKETIME, start_with_clock_file
-from .test_shop_networks import isolated
+from harness.clock import start_with_clock_file
+from harness.namespaces import isolated
 
 ORIGIN = "http://menu.example"
 
@@ -164,7 +165,6 @@ class Responses(Case):
         self.becomes(soup, 401)
         self.becomes(offer, 404)
 
-    @unittest.skipUnless(FAKETIME, "needs libfaketime")
     def test_a_step_of_the_clock_expires_a_token(self):
         self.start()
         token = self.token("brief", "menu:r", expires_ms=int(time.time() + 3600) * 1000)
@@ -179,7 +179,8 @@ class Responses(Case):
         later.replace(clock)
         self.becomes(request, 401)
 
-    @isolated
+    @pytest.mark.root
+    @isolated()
     def test_another_host_does_not_get_what_loopback_read_without_a_token(self):
         subprocess.run(["ip", "address", "add", "192.0.2.1", "dev", "lo"], check=True)
         self.start()

@@ -3,15 +3,15 @@
 
 import itertools
 import json
-import os
 import shutil
 import sqlite3
 import subprocess
 import unittest
 from contextlib import closing
-from pathlib import Path
 
-from harness import Mesh, Sandbox, Server, eventually
+import pytest
+from harness import Mesh, Sandbox, Server, eventually, old_programs
+
 from .test_feed import Consumer, lines, put_all
 
 
@@ -115,11 +115,11 @@ class Expiry(Site):
         self.centre.start()
         eventually(lambda: "confirms this server's clock" in self.centre.ctl("namespace", "list").stderr, "the reason")
 
-    @unittest.skipUnless("HOLDFAST_OLD_BIN" in os.environ, "set HOLDFAST_OLD_BIN to the programs of release 2662e05")
+    @pytest.mark.release
     def test_an_old_server_replicates_and_holds_up_its_own_site_only(self):
         self.create("orders", "log", "--retain=3s")
         old = self.mesh.join("old", "s2")
-        current, old.programs = old.programs, Path(os.environ["HOLDFAST_OLD_BIN"])
+        current, old.programs = old.programs, old_programs("2662e05")
         for server, site in ((old, "s2"), (self.shop, "s1")):
             self.start(server)
             self.wait_for_keys("orders", [], server, site=site)

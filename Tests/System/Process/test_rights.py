@@ -2,15 +2,14 @@
 """Rights to bounded counters: spread over a site, requested across the mesh, inherited and released."""
 
 import json
-import os
 import signal
 import unittest
 import uuid
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-from harness import Sandbox, Server, eventually
+import pytest
+from harness import Sandbox, Server, eventually, old_programs
 from partitions.checker import slot
 from partitions.fleet import Fleet
 
@@ -53,7 +52,7 @@ class RightsTestCase(unittest.TestCase):
         servers = [Server(self.fleet.sandbox, name) for name in names]
         for server in servers:
             if server.name in old:
-                server.programs = Path(os.environ["HOLDFAST_OLD_BIN"])
+                server.programs = old_programs("2662e05")
             server.ctl("join", self.fleet.mesh.ticket(server.name, site), f"--data={server.data}")
             self.seeds[server.name] = [one.address for one in [self.centre, *servers] if one is not server]
             self.start(server)
@@ -135,7 +134,7 @@ class Spreading(RightsTestCase):
         self.assertEqual(holders(a, "soup").get("a", 0) + holders(b, "soup").get("b", 0), 10)
         self.assertEqual([sell(a, "soup", 7), sell(b, "soup", 3), sell(b, "soup")], [200, 200, 409])
 
-    @unittest.skipUnless("HOLDFAST_OLD_BIN" in os.environ, "needs the programs of a release")
+    @pytest.mark.release
     def test_an_old_server_sells_its_share_and_spreads_its_own_stock_once_upgraded(self):
         a, b, c = self.open_shop("abc", old="b")
         self.add(self.centre, {"soup": 30})
@@ -232,7 +231,3 @@ class Releasing(RightsTestCase):
         self.expect_holders([a, b, c, self.centre], "tea", {"b": 5, "c": 10})
         self.expect_holders([a, b, c], "rice", {"a": 10, "b": 10, "c": 10})
         self.assertEqual([sell(a, "rice", 10), sell(a, "tea", 15)], [200, 200])
-
-
-if __name__ == "__main__":
-    unittest.main()

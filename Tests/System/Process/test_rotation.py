@@ -2,14 +2,13 @@
 """Rotations that keep many documents, and what commands with keys do not take on a server's word."""
 
 import json
-import os
 import threading
-import unittest
 from http.server import BaseHTTPRequestHandler
-from pathlib import Path
 from socketserver import UnixStreamServer
 
-from harness import eventually
+import pytest
+from harness import eventually, old_programs
+
 from .test_key_directory import Keys
 from .test_retention import keys, policy
 
@@ -54,9 +53,9 @@ class LargeRotation(Keys):
         self.assertEqual(keys(self.centre, "orders"), ["1", "2", "3"])
         self.assertLess(len(new.http("GET", "/v1/root", headers={"Prefer": "return=minimal"}).body), 10_000)
 
-    @unittest.skipUnless("HOLDFAST_OLD_BIN" in os.environ, "set HOLDFAST_OLD_BIN to the programs of release 2662e05")
+    @pytest.mark.release
     def test_an_old_server_is_cut_off_only_by_force_and_until_its_upgrade(self):
-        self.shop.programs = Path(os.environ["HOLDFAST_OLD_BIN"])
+        self.shop.programs = old_programs("2662e05")
         self.link(self.shop)
         self.order(self.shop, 1)
         self.centre.ctl(*self.rotation_of(16_384))

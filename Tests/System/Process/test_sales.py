@@ -3,16 +3,15 @@
 
 import http.client
 import json
-import os
 import shutil
 import signal
 import subprocess
 import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-from harness import Mesh, Sandbox, eventually
+import pytest
+from harness import Mesh, Sandbox, eventually, old_programs
 
 RETRY = {"Mesh-Retry": "true"}
 UNKNOWN, SOLD_OUT = (503, "outcome_unknown"), (409, "floor")
@@ -155,11 +154,11 @@ class Site(ServerTestCase):
         self.assertNotEqual(number(self.one, "c")[0], series)
 
 
-@unittest.skipUnless(os.environ.get("HOLDFAST_OLD_BIN"), "set HOLDFAST_OLD_BIN to the programs of an older release")
+@pytest.mark.release
 class Upgrade(ServerTestCase):
     def test_an_old_neighbour_confirms_no_fence_and_keeps_numbers(self):
         old = self.mesh.join("old")
-        old.programs = Path(os.environ["HOLDFAST_OLD_BIN"])
+        old.programs = old_programs("2662e05")
         old.start("--mesh-seeds", self.one.address)
         receipt = number(self.one, "a", "&ack=site:2&wait=30s")
         self.assertEqual(outcome(pay(self.one, "empty", 1, RETRY)), UNKNOWN)

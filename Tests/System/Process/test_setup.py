@@ -3,6 +3,7 @@
 
 import unittest
 
+import pytest
 from harness import Mesh, Sandbox, Server, eventually
 
 
@@ -10,6 +11,7 @@ class Setup(unittest.TestCase):
     def setUp(self):
         self.sandbox = self.enterContext(Sandbox())
 
+    @pytest.mark.smoke
     def test_init_makes_a_healthy_centre_that_a_site_can_join(self):
         centre, shop = Server(self.sandbox, "centre"), Server(self.sandbox, "shop")
         self.assertIn("root-1.key", centre.ctl("init", "--name=acme").stdout)

@@ -3,15 +3,13 @@
 
 import os
 import signal
-import unittest
-from pathlib import Path
 
-from harness import Sandbox, Server, eventually
+import pytest
+from harness import Sandbox, Server, eventually, old_programs
 from partitions.fleet import Fleet, linked_centres
+
 from .test_assessment import Case
 from .test_partitions import HIGH
-
-OLD = os.environ.get("HOLDFAST_OLD_BIN")
 
 
 def page(server, name="index.html"):
@@ -106,17 +104,17 @@ class Partitions(Site):
         self.wait_for(self.centre, "content status", 3, f"web on {HIGH[1]}/a: the probe failed")
 
 
-@unittest.skipUnless(OLD, "needs HOLDFAST_OLD_BIN")
+@pytest.mark.release
 class OlderReleases(Site):
     def test_a_neighbour_takes_over_from_an_old_gateway(self):
         self.mesh.namespace(self.centre, "orders", "log", "site", "site")
-        gateway, neighbour = self.start_pair("s1", self.centre, Path(OLD))
+        gateway, neighbour = self.start_pair("s1", self.centre, old_programs("2662e05"))
         self.wait_for(self.centre, "check --fleet", 0, "2 sites")
         self.assert_heals(gateway, neighbour, "s1")
 
     def test_a_site_heals_under_an_old_centre(self):
         self.centre = Server(self.sandbox, "old-centre")
-        self.centre.programs = Path(OLD)
+        self.centre.programs = old_programs("2662e05")
         self.centre.ctl("join", self.mesh.ticket("old"), f"--data={self.centre.data}")
         self.centre.start()
         self.mesh.namespace(self.centre, "orders", "log", "site", "site")

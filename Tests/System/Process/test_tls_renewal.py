@@ -20,7 +20,6 @@ def x509(pem, *options):
     return subprocess.run(["openssl", "x509", "-noout", *options], input=pem, capture_output=True, text=True)
 
 
-@unittest.skipUnless(FAKETIME, "needs libfaketime")
 class Case(unittest.TestCase):
     def setUp(self):
         self.sandbox = self.enterContext(Sandbox())

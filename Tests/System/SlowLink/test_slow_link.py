@@ -7,8 +7,11 @@ import subprocess
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from harness import Mesh, Sandbox, eventually
 from harness.webdriver import chromium
+
+pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.timeout(1800)]
 
 # Four minutes at 1 Mbit/s: far more than a browser buffers.
 ENCODE = (
@@ -19,7 +22,7 @@ PAGE = '<!doctype html><link rel="icon" href="data:,"><h1>{}</h1><video src="fil
 
 
 def setUpModule():
-    assert [name for _, name in socket.if_nameindex() if name.startswith(("eth", "en", "wl"))] == [], "use ./run"
+    assert [name for _, name in socket.if_nameindex() if name.startswith(("eth", "en", "wl"))] == [], "not isolated"
     subprocess.run("ip link set lo up mtu 1500 gso_max_segs 1".split(), check=True)
 
 

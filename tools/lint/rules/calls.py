@@ -61,9 +61,9 @@ def unfinished(source: Source) -> Iterator[Finding]:
 
 def processes(source: Source) -> Iterator[Finding]:
     """Foundation's Process overruns a buffer when many descriptors are open, as in a server or the unit tests."""
-    if source.target.name != "ProgramTests" and source.target.layer != "Tools":
+    if source.target.layer != "Tools":
         for number, _ in source.matches(_PROCESS):
-            yield number, "Foundation's Process; use Subprocess, or test it in ProgramTests"
+            yield number, "Foundation's Process; use Subprocess"
 
 
 def feed_positions(source: Source) -> Iterator[Finding]:

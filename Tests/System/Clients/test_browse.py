@@ -1,19 +1,15 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""api/browse.py: a kiosk in a clothing shop, in Chromium, while the shop's line is cut.
+"""A kiosk in a clothing shop, in Chromium, while the shop's line is cut.
 
 The centre brings 600 products and what two shops have of them, and is killed. A page of the shop's own server then looks for clothes as a
 customer does: by colour and size, by words as they are typed, and for the other shop that has a piece. A till sells the last piece of what
-the page shows, and it disappears. All that the page showed must be what plain Python finds in the same products. Needs a debug build.
+the page shows, and it disappears. All that the page showed must be what plain Python finds in the same products.
 """
 import json
-import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../Attacks"))
-from bed import expect, until
-from .page import Browser, run
+from ..Attacks.bed import expect, until
+from .test_page import Browser
 
 PRODUCTS = 600
 COLOURS, SIZES, KINDS = ["blue", "red", "green", "black"], ["S", "M", "L"], ["jeans", "shirt", "coat"]
@@ -151,7 +147,7 @@ def fill(centre, products, counts):
     write("stock", ((sku, {"count": count}) for sku, count in counts["s1"].items()), site="s1")
 
 
-def browse(bed):
+def test_a_kiosk_finds_products_without_the_centre(bed):
     products, counts = made()
     centre = bed.server("centre", "hq", "--central")
     shop = bed.server("till", "s1", seed=centre.ports[0], options=["--http-loopback", "token", "--content-open", "true"])
@@ -197,8 +193,3 @@ def browse(bed):
         expect(read("/v1/records/report/sold")["found"] == found(products, stock, WANTED)["found"], "after a sale the page shows other products")
     finally:
         browser.kill()
-    return f"{len(products)} products by colour, size and words, stock here and elsewhere, and a piece that is sold meanwhile"
-
-
-if __name__ == "__main__":
-    sys.exit(run("a kiosk in Chromium, without the centre", browse))

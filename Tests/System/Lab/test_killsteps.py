@@ -1,23 +1,19 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Kills a server at every system call by which it fetches, assembles, activates and collects content.
 
-killsteps.py [--sample N]: a server that serves one release goes for a later one under strace, which kills it at the
+A server that serves one release goes for a later one under strace, which kills it at the
 first, second, third … call of each kind that touches files. After each death every file that is served must be of one
-release, whole; the server must then start, reach the last release, and find nothing damaged. With --sample only every
-Nth step is tried. Needs the debug build, strace, and loopback. Exit 1 names the step.
+release, whole; the server must then start, reach the last release, and find nothing damaged. Every third step is
+tried, or all with KILL_EVERY=1.
 """
-import argparse
 import filecmp
 import os
-import pathlib
 import shutil
 import signal
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tools"))
+import pytest
 from harness import Mesh, Sandbox
 
 # What changes files: names, links, sizes, bytes, and what makes them last.
@@ -115,7 +111,7 @@ class Bed:
         for number in range(3):
             last = self.publish(number)
             if not until(lambda: release(server.data) == last):
-                sys.exit("the server does not get what is published")
+                pytest.fail("the server does not get what is published")
         server.stop()
         self.last = self.publish(3)
         return server.data
@@ -135,16 +131,16 @@ class Bed:
             kill(server)
         step = f"{call} {number}"
         if not is_whole(data, self.folders):
-            sys.exit(f"{step}: what is served is of no one release")
+            pytest.fail(f"{step}: what is served is of no one release")
         start(server, self.seed)
         if not until(lambda: self.is_done(data)):
-            sys.exit(f"{step}: after it the last release is not reached: {server.ctl('content', 'status', check=False).stdout}")
+            pytest.fail(f"{step}: after it the last release is not reached: {server.ctl('content', 'status', check=False).stdout}")
         if not is_same(self.folders[3], served(data)):
-            sys.exit(f"{step}: the last release is not what was published")
+            pytest.fail(f"{step}: the last release is not what was published")
         until(lambda: server.ctl("peers", check=False).returncode != 69)
         verified = server.ctl("content", "verify", "menu", check=False)
         if verified.returncode != 0:
-            sys.exit(f"{step}: what is served does not verify: {verified.stdout}{verified.stderr}")
+            pytest.fail(f"{step}: what is served does not verify: {verified.stdout}{verified.stderr}")
         server.stop()
         return died
 
@@ -153,12 +149,12 @@ class Bed:
         return release(data) == self.last and sum(1 for _ in trees.iterdir()) <= KEPT
 
 
-def main():
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--sample", type=int, default=1)
-    every = parser.parse_args().sample
+@pytest.mark.timeout(1800)
+def test_a_kill_at_any_step_of_a_rollout_leaves_a_whole_release():
+    if subprocess.run(["strace", "-o", os.devnull, "true"]).returncode != 0:
+        pytest.skip("this machine does not allow ptrace")
+    every = int(os.environ.get("KILL_EVERY", "3"))
     steps, deaths = 0, 0
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
     with Sandbox() as sandbox:
         bed = Bed(sandbox)
         try:
@@ -175,8 +171,5 @@ def main():
         finally:
             kill(bed.victim)
     if deaths == 0:
-        sys.exit("strace killed nobody: nothing was shown")
+        pytest.fail("strace killed nobody: nothing was shown")
     print(f"ok: killed at {deaths} steps, {steps - deaths} runs to the end")
-
-
-main()

@@ -1,20 +1,17 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Takes the rungs of discovery away in the lab, one after the other; servers must find each other by those that are left.
 
 First a network that routes multicast, with no seeds; then a site whose interfaces vanish, whose addresses change, that has no
-IPv4, and three faults that no server can mend but whose causes 'meshctl discovery' must name. Needs the debug build. Prints how long
-each took; exit 1 names what did not come to hold in its time.
+IPv4, and three faults that no server can mend but whose causes 'meshctl discovery' must name.
 """
 import json
 import pathlib
-import signal
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tools"))
+import pytest
 from harness import TOP, Lab
 
+pytestmark = pytest.mark.root
 lab = Lab("hfl", TOP / ".build/ladder-lab", timeout=120)
 # How long a server may take to use an interface or an address that came. A dead link ends after 5 s.
 BACK_SECONDS = 12
@@ -22,11 +19,17 @@ BACK_SECONDS = 12
 CAUSE_SECONDS = 90
 
 
+@pytest.fixture(autouse=True)
+def empty_lab():
+    with lab:
+        yield
+
+
 def view(node, command):
     run = lab.ctl(node, command, "-o", "json")
     # Status 2 means that something is not well; the answer is there all the same.
     if run.returncode not in (0, 2):
-        sys.exit(f"{node}: meshctl {command}: {run.stderr.strip()}")
+        pytest.fail(f"{node}: meshctl {command}: {run.stderr.strip()}")
     return json.loads(run.stdout)
 
 
@@ -65,7 +68,7 @@ def within(seconds, what, holds):
             for node in lab.nodes():
                 print(f"-- {node}", lab.ctl(node, "peers").stdout,
                       lab.ctl(node, "discovery").stdout, sep="\n")
-            sys.exit(f"not within {seconds} s: {what}")
+            pytest.fail(f"not within {seconds} s: {what}")
         time.sleep(0.2)
         asked = time.monotonic()
     print(f"  {time.monotonic() - began:5.1f} s  {what}", flush=True)
@@ -84,17 +87,16 @@ def restart(node):
     lab.run("start", node)
 
 
-def routed_multicast():
+def test_sites_without_seeds_meet_by_routed_multicast():
     """Sites without seeds, in a network that routes multicast."""
     # A kernel that routes it shows its table in every network namespace.
     if not pathlib.Path("/proc/net/ip_mr_vif").exists():
-        print("  left out: this machine's kernel does not route multicast", flush=True)
-        return
+        pytest.skip("this machine's kernel does not route multicast")
     lab.up(2, 1, seeds=False, settings="MESH_DISCOVERY_TTL=4")
     # Nothing signals that an announcement was lost, so only elapsed time shows that the sites stay apart.
     time.sleep(3)
     if peers("s1-1").keys() - {"s1-1"}:
-        sys.exit("sites found each other before anything was routed: this shows nothing")
+        pytest.fail("sites found each other before anything was routed: this shows nothing")
     lab.run("mroute", "on")
     within(30, "two sites and the centre, no seeds: multicast is routed, all know all", all_see_all)
     lab.run("mroute", "off")
@@ -102,7 +104,6 @@ def routed_multicast():
 
 def own_segment():
     """A site whose interfaces and addresses come and go."""
-    lab.down()
     lab.up(1, 4)
     within(10, "four servers of one site and the centre: all know all", all_see_all)
     # With IPv6 it would be linked by that all the same.
@@ -143,13 +144,6 @@ def causes():
            lambda: names("s1-4", "eth0: s1-1", "blocks multicast") and sees("s1-4", ["s1-1", "centre"]))
 
 
-def main():
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
-    with lab:
-        for part in [routed_multicast, own_segment, causes]:
-            print(part.__doc__, flush=True)
-            part()
-    print("ok: every rung carried, and what broke was named")
-
-
-main()
+def test_discovery_survives_changed_interfaces_and_names_outside_faults():
+    own_segment()
+    causes()

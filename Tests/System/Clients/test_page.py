@@ -1,21 +1,18 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""api/page.py: a till that is a page, in Chromium, on the module that each server has at /client.js.
+"""A till that is a page, in Chromium, on the module that each server has at /client.js.
 
 The page is published as content and opened at the first of two servers. Each sale is an order and a piece of stock in one, and it
 shows all orders as they come. Meanwhile the server that it is from is killed, then the other one, then the browser too, while sales wait
 in it. Once all are back it sells fifty more. Then every sale must be there once, and the page must show all orders. A write that no server was there to refuse must stay
-with the page that was told that it is kept. Needs a debug build; HOLDFAST_BIN names another folder.
+with the page that was told that it is kept.
 """
 import json
 import os
 import shutil
 import signal
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../Attacks"))
-from bed import Bed, Failed, expect, until
+from ..Attacks.bed import Failed, expect, until
 from harness import free_port
 
 SALES_BEFORE_KILL = 20, 30
@@ -99,7 +96,7 @@ class Browser:
         return [line for line in self.log.read_text(errors="replace").splitlines() if ":CONSOLE" in line][-12:]
 
 
-def sell(bed):
+def test_a_page_sells_each_order_once_while_servers_and_browser_are_killed(bed):
     """Opens the page, and kills servers and the browser under it."""
     options = ["--http-loopback", "token", "--content-open", "true"]
     ports = free_port(), free_port()
@@ -167,25 +164,3 @@ def sell(bed):
     expect(report["begun"] - 1 <= report["shown"] <= report["begun"], f"sales are lost or doubled: {report}")
     expect(report["kept"] > 0, "no sale had to wait")
     expect(report["refused"] == ["schema_violated"], f"of a write that was refused later the page has {report['refused']}")
-    return f"{report['shown']} sales, each once, {report['kept']} of them kept by the browser until a server was back"
-
-
-def run(title, act):
-    """Does something with a bed and says how it went; the exit code."""
-    if not shutil.which("chromium"):
-        print(f"{title}: left out, chromium is not installed")
-        return 1 if "--must" in sys.argv else 0
-    bed = Bed()
-    try:
-        print(f"{title}:", act(bed))
-        bed.close()
-        return 0
-    except Failed as failure:
-        print(f"{title}:", failure)
-        return 1
-    finally:
-        bed.end()
-
-
-if __name__ == "__main__":
-    sys.exit(run("a page in Chromium, both servers and the browser killed", sell))
