@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Validate values against schemas that pydantic generates, and compare with Python's jsonschema."""
+"""Print schemas that pydantic generates, with the verdicts of jsonschema, in the format of the official suite."""
 
 import datetime
 import enum
 import ipaddress
 import json
-import sys
 import uuid
 from decimal import Decimal
 from typing import Annotated, Any, Literal, NamedTuple
@@ -13,7 +12,6 @@ from typing import Annotated, Any, Literal, NamedTuple
 import jsonschema
 import pydantic
 from pydantic import BaseModel, ConfigDict, Field, StringConstraints
-from verdicts import tally
 
 
 class Size(enum.Enum):
@@ -113,13 +111,16 @@ def mutations(value):
             yield from ([*value[:index], changed, *value[index + 1 :]] for changed in mutations(element))
 
 
-with tally() as result:
+def groups():
     for model, sample in SAMPLES:
         dumped = json.loads(model.model_validate(sample).model_dump_json())
         for mode, value in (("validation", sample), ("serialization", dumped)):
             schema = model.model_json_schema(mode=mode)
             oracle = jsonschema.Draft202012Validator(schema)
             assert oracle.is_valid(value), (model, mode)
-            cases = [(case, oracle.is_valid(case)) for case in (value, *mutations(value))]
-            result.compare(f"{model.__name__} ({mode})", schema, cases)
-sys.exit(1 if result.counts["wrong"] or result.counts["refused"] else 0)
+            tests = [{"data": case, "valid": oracle.is_valid(case)} for case in (value, *mutations(value))]
+            yield {"description": f"{model.__name__} ({mode})", "schema": schema, "tests": tests}
+
+
+if __name__ == "__main__":
+    print(json.dumps(list(groups())))

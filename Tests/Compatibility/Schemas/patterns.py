@@ -1,12 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Match random regular expressions in a schema, and compare with the ECMA-262 engine of Node.js."""
+"""Random regular expressions, with the verdicts of Node.js, in the format of the official suite."""
 
 import json
 import random
 import subprocess
-import sys
-
-from verdicts import tally
 
 ATOMS = r"a b é . \. \d \D \s \S \w \W \n \u00e9 \u{1F600} \p{Letter} \P{Ll} [ab] [^a] [\.-9] [\S] [^\s\d] [^]".split()
 QUANTIFIERS = ["", "", "", "*", "+", "?", "*?", "{2}", "{0,2}", "{1,}"]
@@ -40,9 +37,9 @@ def texts():
     return ["".join(chance.choices(CHARACTERS, k=chance.randint(0, 5))) for _ in range(10)]
 
 
-cases = [(expression(0), texts()) for _ in range(600)]
-output = subprocess.run(["node", "-e", ORACLE], input=json.dumps(cases), capture_output=True, text=True, check=True)
-with tally() as result:
-    for (pattern, values), verdicts in zip(cases, json.loads(output.stdout), strict=True):
-        result.compare(pattern, {"pattern": pattern}, list(zip(values, verdicts, strict=True)))
-sys.exit(1 if result.counts["wrong"] else 0)
+def groups():
+    cases = [(expression(0), texts()) for _ in range(600)]
+    output = subprocess.check_output(["node", "-e", ORACLE], input=json.dumps(cases), text=True)
+    for (pattern, values), verdicts in zip(cases, json.loads(output), strict=True):
+        tests = [{"data": value, "valid": verdict} for value, verdict in zip(values, verdicts, strict=True)]
+        yield {"description": pattern, "schema": {"pattern": pattern}, "tests": tests}

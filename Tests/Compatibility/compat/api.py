@@ -12,7 +12,7 @@ from harness import Mesh, Sandbox, Server, eventually
 READS: tuple[str, ...] = tuple(
     """status peers sites servers discovery why/edge why/menu digest namespaces tokens content conflicts root
     certificates enrolments revocations revocations/edge indexes statements export/menu records/menu
-    records/menu?limit=1 records/menu/soup?siblings=all
+    whoami rights pairings erasures scopes/menu records/menu?limit=1 records/menu/soup?siblings=all
     changes?namespace=menu&follow=false""".split()
 )
 WITH_BODY: tuple[tuple[str, str, object], ...] = (

@@ -1,17 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Write data directories with a release's own programs, and record what that release serves from them.
+"""The records that several archives share, and the responses that a release gives for them."""
 
-compat.features calls this, and records the other kinds of data too.
-"""
+import hashlib
+from collections.abc import Iterable
 
-import json
-import signal
-import tarfile
-from pathlib import Path
+from harness import Mesh, Server, eventually
 
-from harness import Mesh, Sandbox, Server, eventually
-
-NAMESPACES: dict[str, str] = {"menu": "register", "orders": "log", "stock": "counter", "products": "fields"}
+NAMESPACES: dict[str, str] = {"menu": "register", "orders": "log", "stock": "counter", "products": "fields", "photos": "register"}
 READS: tuple[str, ...] = (
     *(f"/v1/records/{name}" for name in NAMESPACES),
     *(f"/v1/digest/{name}@all" for name in NAMESPACES),
@@ -19,6 +14,7 @@ READS: tuple[str, ...] = (
     "/v1/records/menu?cents=lt.500&order=cents",
     "/v1/records/stock/shirt",
     "/v1/records/products/shirt",
+    "/v1/files/photos/coat",
     "/v1/namespaces",
     "/v1/revocations",
     "/v1/tokens",
@@ -29,6 +25,18 @@ def write(server: Server, method: str, path: str, body: object = None, key: str 
     headers = {"Content-Type": "application/merge-patch+json"} if method == "PATCH" else {}
     response = server.http(method, f"/v1/records/{path}", body, headers | ({"Idempotency-Key": key} if key else {}))
     assert response.status < 300, response
+
+
+def photo(label: str) -> bytes:
+    """The content of a file of two chunks, which differ from each other and compress well."""
+    return b"".join(f"{label} {block}".encode().ljust(1000, b"\xff") for block in range(70))
+
+
+def upload(server: Server, path: str, content: bytes) -> str:
+    """Store a file, and return the ID of the upload."""
+    response = server.http("PUT", f"/v1/files/{path}", content, {"Content-Type": "image/jpeg"})
+    assert response.status < 300, response
+    return str(server.http("GET", f"/v1/records/{path}").json()["upload"])
 
 
 def converge(*servers: Server) -> None:
@@ -56,6 +64,8 @@ def populate(mesh: Mesh) -> list[Server]:
         write(centre, "PUT", f"menu/{key}", {"cents": cents})
     write(centre, "PUT", "menu/binary", bytes(range(256)))
     write(centre, "PUT", "products/shirt", {"name": "Shirt", "size": "M"})
+    write(centre, "PUT", "orders/numbered?series=till", {"soup": 5}, "numbered")
+    upload(centre, "photos/coat", photo("coat"))
     converge(centre, shop, stolen)
     write(stolen, "PUT", "orders/before-theft", {"soup": 1})
     converge(centre, shop, stolen)
@@ -83,23 +93,11 @@ def populate(mesh: Mesh) -> list[Server]:
     return servers
 
 
-def responses(server: Server) -> dict[str, object]:
-    found = {path: server.admin("GET", path) for path in READS}
-    assert all(response.status == 200 for response in found.values()), found
-    return {path: response.json() for path, response in found.items()}
-
-
-def main(build: Path, output: Path) -> None:
-    with Sandbox(build.resolve()) as sandbox:
-        centre, shop, sealed = servers = populate(Mesh(sandbox))
-        expected = {server.name: responses(server) for server in servers}
-        (sandbox.path / "expected.json").write_text(json.dumps(expected, indent=1))
-        centre.stop()
-        # A kill leaves this server's latest commits in the write-ahead log.
-        shop.stop(signal.SIGKILL)
-        # No peer has this order, so it cannot come back by replication.
-        write(sealed, "PUT", "orders/unsent", {"soup": 3})
-        sealed.stop()
-        with tarfile.open(output / "data.tar.xz", "w:xz") as archive:
-            for name in ("expected.json", "keys", "till.token", "centre", "shop", "sealed"):
-                archive.add(sandbox.path / name, name)
+def responses(server: Server, paths: Iterable[str] = READS) -> dict[str, object]:
+    """The JSON at each path, or the hash of a file."""
+    found: dict[str, object] = {}
+    for path in paths:
+        response = server.admin("GET", path)
+        assert response.status == 200, (server.name, path, response)
+        found[path] = hashlib.sha256(response.body).hexdigest() if path.startswith("/v1/files/") else response.json()
+    return found

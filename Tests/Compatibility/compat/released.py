@@ -1,58 +1,41 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the generators of released data share with its tests in Tests/System."""
+"""What the generators of released data share with its tests."""
 
 import json
-import subprocess
 import threading
-import unittest
-from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any, Self
 
-from harness import TOP, Sandbox, Server, free_port
+from harness import TOP, Response, Server, free_port
 from harness.brokers import NatsServer, Postgres
+from harness.brokers.bridge import Connectors
 from harness.brokers.servers import USER
 
 RELEASES: Path = TOP / "Tests/Compatibility/Releases"
-# A position in the change feed and a duration, which differ between starts.
-VOLATILE: frozenset[str] = frozenset({"cursor", "took_ms"})
+COMMITS: list[str] = [line.split()[0] for line in (RELEASES / "list").read_text().splitlines()]
+# The dead letter of this value has several parts.
+LARGE: str = "".join(letter * 10_000 for letter in "abcdef")
 WEBHOOK_SECRET: str = "whsec_" + "A" * 32
 
 
-class ReleaseTest(unittest.TestCase):
-    def for_each_release(self, kind: str, check: Callable[[Sandbox, Any], None], since: str = "b074268e") -> None:
-        """Unpack KIND.tar.xz of each release from `since` on, and call `check` with its expected results."""
-        releases = [line.split()[0] for line in (RELEASES / "list").read_text().splitlines()]
-        for release in releases[releases.index(since) :]:
-            with self.subTest(release), Sandbox() as sandbox:
-                archive = RELEASES / release / f"{kind}.tar.xz"
-                subprocess.run(["tar", "-xpf", archive, "--no-same-owner", "-C", sandbox.path], check=True)
-                check(sandbox, json.loads((sandbox.path / "expected.json").read_text()))
+def bearer(secret: str) -> dict[str, str]:
+    return {"Authorization": f"Bearer {secret}"}
 
-    def assert_contains(self, actual: Any, expected: Any, where: str) -> None:
-        """Today's response may have additional fields."""
-        if isinstance(expected, dict):
-            for name in expected.keys() - VOLATILE:
-                self.assertIn(name, actual, where)
-                self.assert_contains(actual[name], expected[name], f"{where}.{name}")
-        elif isinstance(expected, list):
-            self.assertEqual(len(actual), len(expected), where)
-            for index, item in enumerate(expected):
-                self.assert_contains(actual[index], item, f"{where}[{index}]")
-        else:
-            self.assertEqual(actual, expected, where)
 
-    def assert_responds(self, server: Server, responses: dict[str, Any]) -> None:
-        for path, body in responses.items():
-            self.assert_contains(server.admin("GET", path).json(), body, f"{server.name} {path}")
+def sell(server: Server, key: str, amount: int = 1) -> Response:
+    """Sell soup from bounded stock, with a numbered receipt."""
+    writes = [
+        {"op": "put", "namespace": "receipts", "key": key, "value": amount, "series": "till"},
+        {"op": "increment", "namespace": "stock", "key": "soup", "by": -amount, "floor": 0},
+    ]
+    return server.http("POST", "/v1/batch?wait=30s", {"writes": writes}, {"Idempotency-Key": key})
 
-    def assert_serves(self, server: Server, responses: dict[str, Any]) -> None:
-        """The server has what `fixture.populate` wrote."""
-        self.assert_responds(server, responses)
-        self.assertEqual(server.admin("GET", "/v1/records/menu/deleted").status, 404)
-        self.assertEqual(server.admin("GET", "/v1/records/menu/disputed").headers["Mesh-Siblings"], "1")
-        self.assertEqual(server.admin("GET", "/content/web/").body, b"<h1>Menu</h1>")
+
+def rights(server: Server) -> dict[str, int]:
+    """How much soup each server may sell. The result is empty until the counter has arrived."""
+    holders = server.admin("GET", "/v1/rights/stock/soup").json().get("holders", [])
+    return {holder["server"]: holder["rights"] for holder in holders}
 
 
 def load_dump(server: Postgres, database: str) -> None:
@@ -68,9 +51,9 @@ def linked_partition(shop: Server) -> str | None:
 
 
 class Webhook:
-    """Accepts every event and keeps it in `events`. A sink needs WEBHOOK_SECRET in the file `secret`."""
+    """Gives every event the same status and keeps it in `events`. The file `secret` must hold WEBHOOK_SECRET."""
 
-    def __init__(self) -> None:
+    def __init__(self, status: int = 200) -> None:
         port = free_port()
         self.settings: dict[str, object] = {"url": f"http://127.0.0.1:{port}/", "secret_file": "secret"}
         self.events: list[dict[str, Any]] = []
@@ -79,7 +62,7 @@ class Webhook:
         class Handler(BaseHTTPRequestHandler):
             def do_POST(self) -> None:
                 events.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
-                self.send_response(200)
+                self.send_response(status)
                 self.send_header("Content-Length", "0")
                 self.end_headers()
 
@@ -105,3 +88,16 @@ def sinks(webhook: Webhook, database: Postgres, nats: NatsServer) -> dict[str, d
         "nats": {"url": f"nats://127.0.0.1:{nats.port}", "stream": "RECORDS"},
     }
     return {name: {"type": name, "namespaces": ["orders", "prices"]} | one for name, one in targets.items()}
+
+
+def letter_connectors(webhook: Webhook, nats: NatsServer) -> tuple[Connectors, Connectors]:
+    """The sink and the source that own the recorded dead letters."""
+    stream = {"url": f"nats://127.0.0.1:{nats.port}", "stream": "PRICES", "subject": "prices.>"}
+    return (
+        {"out": {"type": "webhook", "namespaces": ["orders"], **webhook.settings}},
+        {"in": {"type": "nats", "namespace": "prices", "key": "{topic.2}", **stream}},
+    )
+
+
+def dead_letters(server: Server, connector: str) -> Any:
+    return json.loads(server.ctl("bridge", "dead-letters", f"recorded/{connector}", "-o", "json").stdout)["dead_letters"]

@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Data of the features that `compat.fixture` predates. Each module writes one archive with a release's programs."""
+"""Each module writes one archive of data with the programs and clients of a release."""

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A dump of a running centre's PostgreSQL store, its data directory, and a shop that has a later write."""
+"""A dump and a backup of a centre's PostgreSQL store, its data directory, and a shop that has a later write."""
 
 from harness.pgcluster import Database, url_of
 from harness.pgcluster.servers import NAME
@@ -21,9 +21,10 @@ def record(mesh: Recording) -> None:
         stop(sealed, vault)
         expected = responses(centre)
         mesh.dump(database, NAME)
+        centre.ctl("backup", "centre.backup", "--content")
         write(centre, "PUT", "orders/later", {"soup": 4})
         converge(centre, shop)
         stop(centre, shop)
     finally:
         database.stop()
-    mesh.save({"centre": expected}, "dump.sql", "centre", "shop", "vault")
+    mesh.save({"centre": expected}, "dump.sql", "centre.backup", "centre", "shop", "vault")

@@ -16,12 +16,16 @@ from harness.brokers.servers import USER
 _ports: Iterator[int] = itertools.count(9700)
 
 
+def fixed_port() -> int:
+    return next(_ports)
+
+
 class RecordedServer(Server):
     """`more_flags` apply to every start."""
 
     def __init__(self, sandbox: Sandbox, name: str) -> None:
         super().__init__(sandbox, name)
-        self.address = f"127.0.0.1:{next(_ports)}"
+        self.address = f"127.0.0.1:{fixed_port()}"
         self.more_flags: list[str] = []
 
     @property
@@ -30,10 +34,11 @@ class RecordedServer(Server):
 
 
 class Recording(Mesh):
-    """`central_flags` go to the servers of the site 'hq' that join from then on."""
+    """`source` is the release's checkout. `central_flags` go to the servers of the site 'hq' that join from then on."""
 
-    def __init__(self, sandbox: Sandbox, archive: Path) -> None:
+    def __init__(self, sandbox: Sandbox, source: Path, archive: Path) -> None:
         super().__init__(sandbox)
+        self.source = source
         self.archive = archive
         self.central_flags: list[str] = []
 

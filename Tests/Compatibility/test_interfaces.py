@@ -1,0 +1,47 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Nothing that a release offered has disappeared, and no argument has become required."""
+
+import shutil
+
+import pytest
+from harness import BIN, TOP
+
+from .compat import clients, interface, symbols
+from .compat.released import COMMITS, RELEASES
+
+
+def test_every_released_entry_remains_unless_it_is_a_listed_exception(sandbox):
+    current = interface.current(sandbox)
+    for commit in COMMITS:
+        released = interface.read(f"{commit}/interface.txt")
+        assert released, commit
+        assert set(interface.broken(released, current)) == interface.read(f"{commit}/exceptions.txt"), commit
+
+
+@pytest.mark.parametrize("source", sorted(RELEASES.glob("*/*.swift")), ids=lambda path: path.stem)
+def test_swift_code_for_a_release_compiles(source):
+    assert symbols.compiles(source, BIN)
+
+
+def test_the_comparison_reports_breaking_edits_of_the_clients_and_allows_additions(sandbox):
+    copy = shutil.copytree(TOP / "Sources/Client", sandbox.path / "Sources/Client")
+    shutil.copy(TOP / "package.json", sandbox.path)
+    for name, old, new in [
+        ("Python/holdfast/__init__.py", '"Write",', ""),
+        ("Python/holdfast/_errors.py", "self.idempotency_key =", "self.key ="),
+        ("Python/holdfast/_queue.py", "def waiting(self", "def waiting(self, needed, optional=1"),
+        ("JavaScript/node/index.js", "{ fileQueue }", "{ fileQueue as folderQueue }"),
+        ("JavaScript/types/index.d.ts", "maxBytes?: number", "limit?: number"),
+        ("JavaScript/types/index.d.ts", "waiting()", "waiting(needed: string, optional?: number)"),
+    ]:
+        (copy / name).write_text((copy / name).read_text().replace(old, new))
+    released = interface.read("*/interface.txt") & clients.collect(sandbox, TOP)
+    assert set(interface.broken(released, clients.collect(sandbox, sandbox.path))) == {
+        "python Write",
+        "python OutcomeUnknown.idempotency_key",
+        "required python Queue.waiting needed",
+        "javascript node fileQueue",
+        "typescript fileQueue(2).maxBytes",
+        "typescript fileQueue(2).maxBytes: number",
+        "required typescript Site.waiting 1",
+    }
