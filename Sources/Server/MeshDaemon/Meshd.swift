@@ -12,7 +12,7 @@ import MeshStore
 /// Runs `meshd` with the arguments of this process.
 ///
 /// - Parameter postgres: the PostgreSQL store, if the program is linked with it.
-package func runMeshd(postgres: StoreFactory? = nil) async {
+@concurrent package func runMeshd(postgres: StoreFactory? = nil) async {
     do { try await Meshd.parse().run(postgres: postgres) } catch { Meshd.exit(withError: error) }
 }
 
