@@ -4,6 +4,7 @@ import os
 import struct
 import time
 
+from harness import Sandbox
 from nacl.exceptions import CryptoError
 
 from .bed import expect, until
@@ -76,13 +77,11 @@ def link_as_somebody_else(bed):
         changed = own[:place] + bytes([own[place] ^ 1]) + own[place + 1:]
         if place % 7 == 0:
             expect(is_refused(identity, port, certificate=changed), f"byte {place} of the certificate")
-    other = type(bed)()
-    try:
+    with Sandbox() as sandbox:
+        other = type(bed)(sandbox)
         stranger = Identity(Ticket(other.ticket("centre", "hq", "--central")))
         stranger.ticket.secret, stranger.mesh = identity.ticket.secret, identity.mesh
         expect(is_refused(stranger, port), "a member of another mesh")
-    finally:
-        other.end()
     expect(centre.state("centre") == ["self"] and till.process.poll() is None, "a server ended")
 
 

@@ -303,7 +303,7 @@ class SinkSuite(Fixture):
             self.assertLess(time.time() - self.status(connector)["updated_ms"] / 1000, 60)
 
     def test_example_of_the_manual(self):
-        target = type(self).__module__.removeprefix("test_")
+        target = type(self).__module__.rpartition(".test_")[2]
         page = min(p for p in TARGET_PAGES.iterdir() if p.name.lower().startswith(target.rstrip("0123456789")))
         example = re.search(r"```yaml\n(.*?)```", page.read_text(), re.DOTALL)[1]
         connectors = yaml.safe_load(re.sub(r"localhost:\d+", f"localhost:{self.prepare_example()}", example))
