@@ -90,7 +90,7 @@ def bootable() -> Path:
         run("mkfs.ext4", "-q", "-d", root, folder / "disk", "4G")
         shutil.copy("/etc/resolv.conf", root / "etc/resolv.conf")
 
-    return cached("bootable", GUEST_SETUP, build)
+    return cached("bootable", SUITE + GUEST_SETUP, build)
 
 
 def dependencies(package: Path) -> list[Path]:
