@@ -108,5 +108,12 @@ class Node(Server):
     def wait_for_body(self, path: str, body: bytes = b"x") -> None:
         eventually(lambda: self.get(path).body == body, f"{path} to be {body[:40]!r} at {self.name}")
 
+    def wait_for_index(self, query: str) -> None:
+        """A query waits only a second for an index that is being built."""
+        eventually(lambda: problem(self.get(query)) != (503, "index_incomplete"), f"the index for {query}")
+
+    def wait_for_healthy_sites(self, count: int) -> None:
+        eventually(lambda: self.attempt("sites").stdout == f"{count} sites are healthy\n", "healthy sites")
+
     def wait_for_output(self, command: str, text: str) -> None:
         eventually(lambda: text in self.attempt(*command.split()).stdout, f"'{text}' from {command} at {self.name}")

@@ -49,13 +49,13 @@ def test_discovery_shows_interfaces_and_sources(first):
 def test_a_flood_of_beacons_is_left_to_the_kernel(first):
     with socket.socket(type=socket.SOCK_DGRAM) as sender:
         sender.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton("127.0.0.1"))
-        end = time.monotonic() + 2
-        while time.monotonic() < end:
+        start = time.monotonic()
+        while (seconds := time.monotonic() - start) < 2 or first.events("beacon_reading_paused") < 5:
+            assert seconds < 60, "the server does not pause its reading"
             for _ in range(50):
                 sender.sendto(os.urandom(84), ("239.255.73.74", PORT))
             time.sleep(0.01)
-    eventually(lambda: first.events("beacon_reading_paused") >= 5, "pauses in reading")
-    assert 0 < first.events("beacon_foreign") < 3000
+    assert 0 < first.events("beacon_foreign") < 1500 * seconds
     add_second(first)
 
 

@@ -6,10 +6,14 @@ import json
 from contextlib import closing
 
 import pytest
+from harness import eventually
 
 from .node import problem
 
-INDEX = "index create products price:number kind v[].c v[].s v[].sku --text name".split()
+
+def create_index(shop):
+    shop.ctl(*"index create products price:number kind v[].c v[].s v[].sku --text name".split())
+    shop.wait_for_index("products?order=price")
 
 
 @pytest.fixture
@@ -29,7 +33,7 @@ def shop(centre):
 def test_url_filters_work_once_the_suggested_index_exists(shop):
     refused = shop.get("products?price=lt.4000")
     assert problem(refused) == (400, "needs_index") and b"meshctl index create products price" in refused.body
-    shop.ctl(*INDEX)
+    create_index(shop)
     for query, keys in [
         ("price=lt.4000&order=price.desc", "acb"),
         ("price=gte.1900&price=lt.3000", "bc"),
@@ -49,7 +53,7 @@ def test_url_filters_work_once_the_suggested_index_exists(shop):
 
 
 def test_the_index_follows_each_write_and_survives_a_kill_and_corruption(shop):
-    shop.ctl(*INDEX)
+    create_index(shop)
     assert shop.keys("products?kind=eq.jeans") == ["a"]
     for key in (f"d{n}" for n in range(20)):
         assert shop.put(f"products/{key}", {"kind": "jeans", "price": 1}).status == 201
@@ -60,10 +64,12 @@ def test_the_index_follows_each_write_and_survives_a_kill_and_corruption(shop):
     assert shop.keys("products?kind=eq.jeans") == []
     shop.kill()
     shop.start()
+    shop.wait_for_index("products?order=price")
     assert shop.keys("products?kind=eq.skirt") == ["a"]
     shop.kill()
     (shop.data / "index.sqlite").write_text("corrupt")
     shop.start()
+    shop.wait_for_index("products?order=price")
     assert shop.keys("products?kind=eq.skirt") == ["a"]
 
 
@@ -73,7 +79,7 @@ def test_a_query_counts_facets_joins_the_stock_and_pages(shop):
         assert [record["key"] for record in result["records"]] == list(keys)
         return result
 
-    shop.ctl(*INDEX)
+    create_index(shop)
     for sku, amount in [("a-blue", 3), ("a-blue", -3), ("b-red", 3), ("c-blue", 3)]:
         shop.ctl("increment", "stock", sku, amount)
     blue = {"v": {"$elemMatch": {"c": "blue", "s": "M"}}}
@@ -82,6 +88,8 @@ def test_a_query_counts_facets_joins_the_stock_and_pages(shop):
     top = {facet["field"]: facet["counts"][0] for facet in counted["facets"]}
     assert top == {"kind": {"value": "jeans", "count": 1}, "v[].c": {"value": "blue", "count": 2}}
     in_stock = {"namespace": "stock", "key": "{v[].sku}", "selector": {"_value": {"$gt": 0}}}
+    # The first join builds the index of the stock.
+    eventually(lambda: shop.post("/v1/query/products", {"join": in_stock}).status != 503, "the joined index")
     (joined,) = expect("c", selector=blue, join=in_stock)["records"][0]["joined"]
     assert joined["key"] == "c-blue" and '"value": 3' in json.dumps(joined)
     expect("bc", join=in_stock)
@@ -91,7 +99,7 @@ def test_a_query_counts_facets_joins_the_stock_and_pages(shop):
 
 
 def test_a_query_reaches_only_the_namespaces_of_its_token(shop):
-    shop.ctl(*INDEX)
+    create_index(shop)
     kiosk = shop.token("kiosk", "products:r")
     assert shop.get("products?kind=eq.jeans", kiosk).status == 200
     assert shop.post("/v1/query/products", {"join": {"namespace": "stock", "key": "{v[].sku}"}}, kiosk).status == 403
@@ -111,6 +119,7 @@ def test_a_live_query_sends_what_enters_changes_and_leaves(centre):
         return [name for name, _ in events], events[0][1]
 
     centre.ctl("index", "create", "menu", "cents:number")
+    centre.wait_for_index("menu?order=cents")
     centre.put("menu/soup", {"cents": 450})
     query = json.dumps({"selector": {"cents": {"$lt": 800}}, "sort": ["cents"]})
     with closing(http.client.HTTPConnection("127.0.0.1", centre.http_port, timeout=60)) as client:

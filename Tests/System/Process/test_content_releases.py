@@ -3,6 +3,7 @@
 
 import gzip
 import shutil
+import time
 
 from harness import eventually
 
@@ -12,6 +13,7 @@ HOME = "/content/web/"
 DIGITS = b"0123456789" * 30_000
 DIGITS_PATH = HOME + "img/a%20b.txt"
 SITE = {"index.html": b"one", "img/a b.txt": DIGITS}
+PROBE_ATTEMPTS = 5
 
 
 def publish_page(node, page, *flags, at=(), channel="web"):
@@ -115,6 +117,22 @@ def test_verify_finds_a_corrupt_file_and_a_peer_repairs_it(centre):
     assert shop.get(DIGITS_PATH).body == DIGITS
 
 
+def test_a_kill_during_an_update_leaves_one_whole_release(centre):
+    shop = add_shop(centre)
+    paths = [shop.data / "content/web/active" / name for name in "xyz"]
+    versions = [None]
+    for number in range(6):
+        versions.append(b"%d" % number * 400_000)
+        centre.publish(dict.fromkeys("xyz", versions[-1]))
+        # This only varies the moment of the kill. The assertion holds at any moment.
+        time.sleep(0.04 * number)
+        shop.kill()
+        assert len({versions.index(path.read_bytes() if path.exists() else None) for path in paths}) == 1
+        shop.start()
+    shop.wait_for_body(HOME + "x", versions[-1])
+    shop.ctl("content", "verify", "web")
+
+
 def test_an_offline_shop_imports_a_release_only_if_it_is_intact(sandbox, centre):
     def import_into_empty_store():
         shop.kill()
@@ -199,9 +217,12 @@ def test_a_release_that_failed_its_probe_is_not_retried_after_a_restart(sandbox,
     probed = sandbox.path / "probed"
     publish_page(centre, b"good", at=[shop])
     eventually(probed.read_text, "the first probe")
+    # Only a release whose probe has passed becomes the fallback.
+    eventually(lambda: shop.attempt("content", "status").returncode == 0, "the probe to pass")
     publish_page(centre, b"bad")
     eventually(lambda: shop.events("content_probe_failed") == 1, "the failed probe")
     shop.wait_for_body(HOME, b"good")
+    assert probed.read_text().count("bad") == PROBE_ATTEMPTS
     shop.kill()
     shop.start()
     assert shop.get(HOME).body == b"good"
@@ -210,7 +231,7 @@ def test_a_release_that_failed_its_probe_is_not_retried_after_a_restart(sandbox,
     assert shop.get(HOME).body == b"good"
     assert "the probe failed after" in shop.attempt("content", "status").stdout
     publish_page(centre, b"better", at=[shop])
-    assert probed.read_text().count("bad") == 1
+    assert probed.read_text().count("bad") == PROBE_ATTEMPTS
 
 
 def test_a_rollout_waits_for_a_full_pilot_and_halts_at_a_failed_probe(sandbox, centre):

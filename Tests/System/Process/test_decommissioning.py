@@ -132,6 +132,7 @@ def test_revoking_needs_a_full_replica_and_the_revocation_key(mesh, centre, one,
 
 def test_a_file_carries_a_revocation_to_an_offline_site(sandbox, centre, one, two):
     file = sandbox.path / "trust.json"
+    two.wait_for_states("one", "alive")
     two.kill()
     one.kill()
     assert revoke(centre, "one", "--confirm=one").returncode == 0
@@ -153,7 +154,7 @@ def test_a_site_can_be_closed_only_when_its_servers_are_gone(centre):
         return centre.attempt("site", "close", site, "--keys=keys", "--confirm", confirmation)
 
     till = centre.add("till", "s1")
-    centre.wait_for_output("sites", "2 sites are healthy")
+    centre.wait_for_healthy_sites(2)
     refusal(close("s9", "s9"), 4)
     assert "s1/till is still reachable" in refusal(close("s1", "s1"))
     till.kill()
@@ -161,7 +162,7 @@ def test_a_site_can_be_closed_only_when_its_servers_are_gone(centre):
     # The centre has no write of the site, which suggests that the operator asked the wrong server.
     assert "--erase" in refusal(close("s1", "s1"))
     till.start()
-    centre.wait_for_output("sites", "2 sites are healthy")
+    centre.wait_for_healthy_sites(2)
     assert till.put("menu/own").status == 201
     centre.wait_for_body("menu/own")
     till.kill()

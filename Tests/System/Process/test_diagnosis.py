@@ -2,7 +2,6 @@
 """What `why`, `sites`, `ask`, `check`, metrics and logs tell an operator."""
 
 import json
-import shutil
 import signal
 import sqlite3
 from contextlib import closing
@@ -70,9 +69,10 @@ def test_discovery_reports_that_multicast_is_off(centre):
 
 def test_an_offline_site_stays_reported_after_a_restart_of_the_centre(sandbox, centre):
     def report_is_saved():
-        # A reader's lock could make the save fail. A copy is valid if no commit was in progress.
-        copy = shutil.copy(centre.data / "mesh.sqlite-notes", sandbox.path)
-        if (centre.data / "mesh.sqlite-notes-journal").exists():
+        # A reader's lock could make the save fail. A copy is valid if no commit overlapped it.
+        original, copy = centre.data / "mesh.sqlite-notes", sandbox.path / "notes"
+        copy.write_bytes(original.read_bytes())
+        if (centre.data / "mesh.sqlite-notes-journal").exists() or copy.read_bytes() != original.read_bytes():
             return False
         with closing(sqlite3.connect(copy)) as notes:
             return notes.execute("SELECT 1 FROM note WHERE kind = 'report'").fetchall()
@@ -82,7 +82,7 @@ def test_an_offline_site_stays_reported_after_a_restart_of_the_centre(sandbox, c
         return '"state":"dark"' in site and '"behind":' in site and '"behind":0,' not in site
 
     till = centre.add("till", "s1")
-    centre.wait_for_output("sites", "2 sites are healthy")
+    centre.wait_for_healthy_sites(2)
     centre.ctl("check", "--fleet")
     till.kill()
     centre.wait_for_output("check --fleet", "CRITICAL - s1 dark")
@@ -100,7 +100,8 @@ def test_an_offline_site_stays_reported_after_a_restart_of_the_centre(sandbox, c
 
 def test_only_the_centre_can_ask_another_server(centre):
     till = centre.add("till", "s1")
-    centre.wait_for_output("sites", "2 sites are healthy")
+    centre.wait_for_healthy_sites(2)
+    eventually(lambda: why(till, "centre") == "in_step", "synchronisation")
     assert "till (edge) at s1" in centre.attempt("ask", "s1/till", "status").stdout
     assert "in_step" in centre.attempt("ask", "till", "why").stdout
     refusal(centre.attempt("ask", "till", "why", "nothing"), 4)

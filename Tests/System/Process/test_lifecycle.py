@@ -40,8 +40,10 @@ def test_a_bad_setting_stops_the_start_and_the_packaged_file_has_none(sandbox, m
     ]:
         (sandbox.path / name).write_text(text)
         assert f"{name}:{message}" in refusal(sandbox.run("meshd", *flags, "--config", name, check=False), 64)
-    exposed = sandbox.run("meshd", "--data=nothing", "--http-listen=0.0.0.0:7373", check=False)
-    assert "0.0.0.0 is not loopback" in refusal(exposed, 64) and "http.plaintext: true" in exposed.stderr
+    (sandbox.path / "e.yaml").write_text("http: {listen: 0.0.0.0:7373}\n")
+    for flag in ("--config=e.yaml", "--http-listen=0.0.0.0:7373"):
+        exposed = sandbox.run("meshd", "--data=nothing", flag, check=False)
+        assert "0.0.0.0 is not loopback" in refusal(exposed, 64) and "http.plaintext: true" in exposed.stderr
     assert "$MESH_NONSENSE" in refusal(sandbox.run("meshd", *flags, env={"MESH_NONSENSE": "1"}, check=False), 64)
     # $MESH_URL belongs to meshctl.
     sandbox.run("meshd", "--check", *flags, "--config", TOP / "tools/packaging/mesh.yaml", env={"MESH_URL": "unused"})

@@ -21,7 +21,7 @@ FORBIDDEN = [
     "WITH x AS (SELECT * FROM main.t1) SELECT * FROM x",
     "SELECT * FROM menu WHERE key IN (SELECT key FROM t1)",
     "WITH RECURSIVE t(x) AS (SELECT 1 UNION ALL SELECT x+1 FROM t) SELECT count(*) FROM t",
-    "SELECT count(*) FROM " + ", ".join(f"menu {alias}" for alias in "abcdefghijklmnop"),
+    "SELECT count(*) FROM " + ", ".join(f"menu {alias}" for alias in "abcdefghijklmnopqrstuv"),
     "ATTACH 'centre/mesh.sqlite' AS x",
     "PRAGMA wal_checkpoint(truncate)",
     "INSERT INTO menu VALUES(1)",
@@ -52,6 +52,7 @@ def indexes(server):
         for key, cents in [("a", 450), ("b", 420), ("c", 600)]:
             assert server.put(f"{name}/{key}", {"cents": cents, "in": [{"x": "egg"}, {"x": key}]}).status == 201
         server.ctl("index", "create", name, "cents:number", "in[].x")
+        server.wait_for_index(f"{name}?order=cents")
 
 
 def sql(server, text, headers=None):

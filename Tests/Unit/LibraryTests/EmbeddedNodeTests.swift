@@ -43,6 +43,16 @@ private func withNode(_ body: (TestSite, TestSite.Server, MeshNode) async throws
     }
 }
 
+/// A query waits only a second for a new index, and then fails with `index_incomplete`.
+private func waitForIndexes(_ server: TestSite.Server, _ node: MeshNode) async throws {
+    let query = RecordQuery("orders", where: .greater("cents", 0))
+    try await eventually("both indexes are built") {
+        _ = try await node.queries.run(query, as: Order.self)
+        _ = try await server.client().query(query, as: Order.self)
+        return true
+    }
+}
+
 /// The code with which a call fails; nil if it succeeds.
 private func failure(_ call: () async throws -> Void) async throws -> String? {
     do {
@@ -100,6 +110,7 @@ private func failure(_ call: () async throws -> Void) async throws -> String? {
     @Test func `the manual's examples work`() async {
         await #expect(processExitsWith: .success) {
             try await withNode { _, server, node in
+                try await waitForIndexes(server, node)
                 let first = try await ManualExamples.write(to: node)
                 #expect(first.acknowledgement.isReached && first.counterValues == [nil, 1])
                 #expect(
@@ -248,6 +259,7 @@ private func failure(_ call: () async throws -> Void) async throws -> String? {
                 (.any([.equal("cents", 1), .equal("cents", 2)]), ["soup", "tea"]),
             ]
             try await withNode { _, server, node in
+                try await waitForIndexes(server, node)
                 let stored = try await node.records.batch(
                     [
                         .put(json: #"{"item":"tea","cents":1}"#, for: "tea", in: "orders"),
