@@ -25,7 +25,6 @@ def summary(events):
     return sorted(((event["type"], event.get("subject"), event.get("data")) for event in events), key=str)
 
 
-
 @pytest.fixture
 def nats(sandbox, expected):
     nats = NatsServer(sandbox, name="nats")
@@ -53,6 +52,7 @@ def test_each_sink_resumes_without_loss_or_repetition(sandbox, expected, nats):
             resume(sandbox, expected, webhook, database, nats)
     finally:
         database.stop()
+
 
 def resume(sandbox, expected, webhook, database, nats):
     def rows():
@@ -105,7 +105,8 @@ def test_dead_letters_are_listed_discarded_and_replayed_in_order(sandbox, expect
     eventually(lambda: "unread" in values(centre, "prices"), "the source's backlog")
     assert values(centre, "prices") == {"tea": 200, "unread": 300}
     centre.ctl("bridge", "replay", "recorded/in", "--all")
-    eventually(lambda: values(centre, "meshbridge?prefix=request/") == {}, "the source's replay")
+    requests = "/v1/records/meshbridge?prefix=request/"
+    eventually(lambda: centre.admin("GET", requests).json()["records"] == [], "the source's replay")
     assert values(centre, "prices") == {"soup": 2, "large": LARGE, "tea": 200, "unread": 300}
     [kept] = dead_letters(centre, "in")
     assert (kept["subject"], kept["reason"].split(":")[0]) == ("prices.tea", "superseded")

@@ -45,7 +45,6 @@ def test_every_release_opens_and_replicates(sandbox, expected):
     eventually(lambda: sealed.http("GET", "/v1/records/new/key").body == b"value", "a new write")
 
 
-
 @pytest.mark.smoke
 @each_release("backup", since="b074268e")
 def test_a_backup_rebuilds_its_server_and_undoes_a_deletion(sandbox, expected):
@@ -87,6 +86,7 @@ def reunite(sandbox, expected):
         server.start("--mesh-seeds", centre.address)
     return servers
 
+
 @pytest.mark.smoke
 @each_release("removals", since="b074268e")
 def test_expired_entries_and_collected_tombstones_stay_gone(sandbox, expected):
@@ -106,6 +106,7 @@ def test_expired_entries_and_collected_tombstones_stay_gone(sandbox, expected):
     for server in servers:
         eventually(lambda server=server: values(server, "orders") == {}, f"the next expiry at {server.name}")
 
+
 @pytest.mark.smoke
 @each_release("removals", since="b074268e")
 def test_an_erasure_holds_and_reaches_the_last_server(sandbox, expected):
@@ -119,7 +120,6 @@ def test_an_erasure_holds_and_reaches_the_last_server(sandbox, expected):
     for server in servers:
         assert values(server, "members") == {"bob": 1}, server.name
         assert find_bytes(server.data, ["alice"]) == {}, server.name
-
 
 
 # The partitions listen on their recorded ports, which are sure to be free only in a network namespace.

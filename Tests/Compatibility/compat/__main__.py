@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Record a release: its interface, and one archive for each kind of data, with the expected results in expected.json."""
+"""Record a release: its interface, and for each kind of data an archive with the expected results."""
 
 import argparse
 from collections.abc import Callable
@@ -8,7 +8,20 @@ from pathlib import Path
 from harness import Sandbox
 
 from . import interface
-from .features import backup, bridge, data, expiry, files, letters, partitions, postgres, queues, removals, sales, sessions
+from .features import (
+    backup,
+    bridge,
+    data,
+    expiry,
+    files,
+    letters,
+    partitions,
+    postgres,
+    queues,
+    removals,
+    sales,
+    sessions,
+)
 from .features.recording import Recording
 from .released import RELEASES
 

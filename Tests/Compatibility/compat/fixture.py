@@ -6,7 +6,13 @@ from collections.abc import Iterable
 
 from harness import Mesh, Server, eventually
 
-NAMESPACES: dict[str, str] = {"menu": "register", "orders": "log", "stock": "counter", "products": "fields", "photos": "register"}
+NAMESPACES: dict[str, str] = {
+    "menu": "register",
+    "orders": "log",
+    "stock": "counter",
+    "products": "fields",
+    "photos": "register",
+}
 READS: tuple[str, ...] = (
     *(f"/v1/records/{name}" for name in NAMESPACES),
     *(f"/v1/digest/{name}@all" for name in NAMESPACES),

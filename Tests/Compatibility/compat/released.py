@@ -100,4 +100,5 @@ def letter_connectors(webhook: Webhook, nats: NatsServer) -> tuple[Connectors, C
 
 
 def dead_letters(server: Server, connector: str) -> Any:
-    return json.loads(server.ctl("bridge", "dead-letters", f"recorded/{connector}", "-o", "json").stdout)["dead_letters"]
+    listing = server.ctl("bridge", "dead-letters", f"recorded/{connector}", "-o", "json")
+    return json.loads(listing.stdout)["dead_letters"]

@@ -34,7 +34,8 @@ def _browser(server: Server, script: str) -> str:
     server.ctl("content", "publish", "page", "page", "--keys=keys")
     eventually(lambda: script.encode() in server.http("GET", "/content/page/").body, "the page")
     with open_page(server.sandbox, f"http://127.0.0.1:{server.http_port}/content/page/") as log:
-        line = eventually(lambda: re.search(r'CONSOLE.*?\] "(\{.*|Uncaught.*)", source', log.read_text()), "the till")[1]
+        logged = re.compile(r'CONSOLE.*?\] "(\{.*|Uncaught.*)", source')
+        line = eventually(lambda: logged.search(log.read_text()), "the till")[1]
     assert not line.startswith("Uncaught"), line
     return line
 

@@ -28,6 +28,8 @@ def record(mesh: Recording) -> None:
         bridge.start()
         for name in ("in", "out"):
             bridge.wait_for("running", name)
+        status = ["bridge", "status", "-o", "json"]
+        eventually(lambda: len(json.loads(centre.ctl(*status, check=False).stdout)["connectors"]) == 2, "the reports")
         for key, value in {"small": 1, "large": LARGE, "discarded": 3}.items():
             write(centre, "PUT", f"orders/{key}", value)
         client = Client(nats.port)

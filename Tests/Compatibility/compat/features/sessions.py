@@ -12,7 +12,8 @@ from .recording import Recording, stop
 
 def record(mesh: Recording) -> None:
     centre = mesh.join("centre")
-    centre.start(f"--content-listen=127.0.0.1:{free_port()}", "--http-hosts=shop.test", "--http-urls=http://shop.test")
+    url = f"http://shop.test:{centre.http_port}"
+    centre.start(f"--content-listen=127.0.0.1:{free_port()}", "--http-hosts=shop.test", f"--http-urls={url}")
     mesh.namespace(centre, "menu", "register")
     centre.ctl("put", "menu", "soup", "tomato")
     parent = centre.admin("POST", "/v1/tokens", {"name": "parent", "allow": ["_operator:r", "menu:w"]}).json()
