@@ -165,6 +165,8 @@ class NatsTests(
         server = ConfiguredServer(self.sandbox, f"{self.name}-{name}", configuration)
         server.start()
         self.addCleanup(server.stop)
+        # pytest shows this only after a failure.
+        self.addCleanup(lambda: print(server.log.read_text()[-1500:]))
         return server
 
     def plain_client(self, server):
