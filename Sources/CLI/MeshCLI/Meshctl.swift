@@ -13,6 +13,8 @@ import MeshSetup
 package func runMeshctl() async { await Meshctl.main() }
 
 /// The root of the administrator's commands.
+///
+/// Each command states its name, because deriving them all by reflection slows every start.
 struct Meshctl: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "meshctl", abstract: "Manage a Holdfast mesh and its data.",
@@ -162,7 +164,7 @@ struct Failure: Error {
 /// Prints a script for a shell's completion.
 struct Completion: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Print a shell completion script.",
+        commandName: "completion", abstract: "Print a shell completion script.",
         discussion: """
             Example:
               meshctl completion bash > meshctl.bash

@@ -10,6 +10,7 @@ import MeshStore
 /// Undoes the schema migrations of a data directory.
 struct Downgrade: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+        commandName: "downgrade",
         abstract: "Prepare a stopped server's data for release 0.2.0 or 0.1.0.",
         discussion: """
             Run it before you install the older release. It keeps all data, and can be repeated. \

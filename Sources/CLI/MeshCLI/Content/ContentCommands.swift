@@ -31,7 +31,7 @@ struct ContentCommand: AsyncParsableCommand {
 /// `content publish`.
 struct Publish: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Publish a directory as a new release of a channel.",
+        commandName: "publish", abstract: "Publish a directory as a new release of a channel.",
         discussion: """
             Uploads only the data that the server lacks, and prints the release number. The first \
             release of a channel needs the mesh's root keys and creates the channel's publish \
@@ -227,6 +227,7 @@ struct Publish: AsyncParsableCommand {
 /// `content rollback`.
 struct Rollback: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+        commandName: "rollback",
         abstract: "Publish the files of an earlier release again, under a new number.",
         discussion: """
             Without a release number or --keys, this undoes the newest release with the rollback \
@@ -324,7 +325,7 @@ extension Failure {
 /// New publish keys for a channel.
 struct Rotate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Create new publish keys for a channel.",
+        commandName: "rotate", abstract: "Create new publish keys for a channel.",
         discussion: """
             Needs the mesh's root keys. The new keys take effect with the next release, which \
             outranks every release signed with the old keys.

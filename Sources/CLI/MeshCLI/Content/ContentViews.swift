@@ -34,6 +34,7 @@ struct ContentLook: ParsableArguments {
 /// Reads everything that is served.
 struct Verify: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+        commandName: "verify",
         abstract: "Check every file of a channel's active release against its hash.",
         discussion: """
             The server downloads corrupt files again. Exits with 2 if it found any.
@@ -60,7 +61,7 @@ struct Verify: AsyncParsableCommand {
 /// What a release changed.
 struct Diff: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show which files differ between two releases of a channel.",
+        commandName: "diff", abstract: "Show which files differ between two releases of a channel.",
         discussion: """
             Marks added files with +, removed files with - and changed files with ~.
 

@@ -6,7 +6,7 @@ import MeshClient
 /// `content prune`.
 struct Prune: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Remove old releases from one server's disk.",
+        commandName: "prune", abstract: "Remove old releases from one server's disk.",
         discussion: """
             Keeps the active release, its rollback, and releases that are scheduled, staged or still \
             needed by other sites. A server also does this by itself when a new release needs the space.

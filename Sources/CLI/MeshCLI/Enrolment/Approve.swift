@@ -10,6 +10,7 @@ import MeshTrust
 /// An operator's word for a box that joined with a ticket of `--needs-approval`.
 struct Approve: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+        commandName: "approve",
         abstract: "Approve a server by its fingerprint, or list pending servers.",
         discussion: """
             A server whose ticket was created with --needs-approval shows its fingerprint in \

@@ -11,7 +11,7 @@ import MeshTrust
 /// Creates a mesh and its first central server.
 struct Init: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Make this host the first central server of a new mesh.",
+        commandName: "init", abstract: "Make this host the first central server of a new mesh.",
         discussion: """
             Creates the mesh's keys, enrols this host and starts the service if the package is \
             installed. The passphrase for the keys is read from $MESH_PASSPHRASE_FILE, or prompted \

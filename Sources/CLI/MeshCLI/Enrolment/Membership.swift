@@ -18,7 +18,7 @@ struct MeshCommand: ParsableCommand {
 
     struct Create: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Create the keys of a new mesh and print its ID.",
+            commandName: "create", abstract: "Create the keys of a new mesh and print its ID.",
             discussion: """
                 Move the root keys out of the directory and store them offline, with different \
                 people in different places. The enrol key signs tickets and stays with the \
@@ -74,7 +74,7 @@ struct MeshCommand: ParsableCommand {
 /// Makes a node of this box.
 struct Join: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Enrol this host in a mesh with a ticket (works offline).",
+        commandName: "join", abstract: "Enrol this host in a mesh with a ticket (works offline).",
         discussion: """
             Example:
               meshctl join server1.ticket

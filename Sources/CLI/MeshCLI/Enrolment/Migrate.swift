@@ -14,7 +14,7 @@ import MeshTrust
 /// Converts a data directory written by release bf53ad9.
 struct Migrate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Convert a stopped server's data from schema 4.",
+        commandName: "migrate", abstract: "Convert a stopped server's data from schema 4.",
         discussion: """
             Run it for every server with the same enrol.key and revoke.key. Converted servers cannot replicate with \
             unconverted ones. The old database is kept as mesh-schema4.sqlite. An interrupted run can be repeated. \

@@ -10,7 +10,7 @@ extension SiteCommand {
     /// Takes a site out of the mesh whose boxes will not be back.
     struct Close: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Permanently remove all servers of a site.",
+            commandName: "close", abstract: "Permanently remove all servers of a site.",
             discussion: """
                 Use this for a site that has shut down, so that it is no longer reported as \
                 offline. Its records on the connected server are kept.
@@ -124,7 +124,7 @@ extension SiteCommand {
     /// Says why there is no such thing, and what there is.
     struct Rename: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Explain how to move a site to a new name.")
+            commandName: "rename", abstract: "Explain how to move a site to a new name.")
 
         @Argument(help: "The site.") var site: String
         @Argument(help: "The new name.") var name: String

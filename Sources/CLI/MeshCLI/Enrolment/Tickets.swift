@@ -16,7 +16,7 @@ struct TicketCommand: AsyncParsableCommand {
 
     struct Create: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Create a ticket that enrols one server.",
+            commandName: "create", abstract: "Create a ticket that enrols one server.",
             discussion:
                 """
                 Keep the ticket secret: anyone who has it can join the mesh as that server.
@@ -95,7 +95,7 @@ struct TicketCommand: AsyncParsableCommand {
 
     struct Cancel: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Cancel tickets so that they can no longer be used.",
+            commandName: "cancel", abstract: "Cancel tickets so that they can no longer be used.",
             discussion: """
                 Signs a revocation with the revoke key and sends it to the connected server, which \
                 replicates it. An offline site receives it when it reconnects, or from a file (see \

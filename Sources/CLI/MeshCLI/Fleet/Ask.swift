@@ -6,7 +6,7 @@ import MeshClient
 /// Another server's own answer.
 struct Ask: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show another server's status, diagnosis or log.",
+        commandName: "ask", abstract: "Show another server's status, diagnosis or log.",
         discussion: """
             The request travels over the mesh, so it also reaches servers behind NAT. Run it on a \
             central server.

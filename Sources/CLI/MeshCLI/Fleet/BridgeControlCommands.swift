@@ -23,7 +23,7 @@ extension ConnectorRequestCommand {
 extension BridgeCommand {
     struct Pause: ConnectorRequestCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Stop a connector from delivering until it is resumed.",
+            commandName: "pause", abstract: "Stop a connector from delivering until it is resumed.",
             discussion: """
                 The pause survives restarts. The backlog stays in the mesh or the broker.
 
@@ -41,7 +41,7 @@ extension BridgeCommand {
 
     struct Resume: ConnectorRequestCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Let a paused connector continue.",
+            commandName: "resume", abstract: "Let a paused connector continue.",
             discussion: """
                 This also ends a pause that the connector began after a run of refusals.
 
@@ -59,6 +59,7 @@ extension BridgeCommand {
 
     struct Skip: ConnectorRequestCommand {
         static let configuration = CommandConfiguration(
+            commandName: "skip",
             abstract: "Turn the event that blocks a connector into a dead letter.",
             discussion: """
                 The request applies only to the event in the connector's last report.
@@ -82,7 +83,7 @@ extension BridgeCommand {
 
     struct Acknowledge: ConnectorRequestCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Clear a gap from a connector's status.",
+            commandName: "acknowledge", abstract: "Clear a gap from a connector's status.",
             discussion: """
                 This repairs nothing. A gap after the connector's last report stays.
 
@@ -104,6 +105,7 @@ extension BridgeCommand {
 
     struct Reload: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "reload",
             abstract: "Make a bridge read its configuration file and token again.",
             discussion: """
                 Unchanged connectors keep running. After an error, the old settings stay.

@@ -7,7 +7,7 @@ import MeshClient
 extension BridgeCommand {
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show the state, lag and problems of each connector.",
+            commandName: "status", abstract: "Show the state, lag and problems of each connector.",
             discussion: """
                 A connector is stale if it has not reported for a minute. Exits with 2 if one is \
                 stale, stopped, paused or retrying, has dead letters, a gap or a warning, runs \

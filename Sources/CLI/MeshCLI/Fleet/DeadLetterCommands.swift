@@ -7,7 +7,7 @@ import MeshClient
 extension BridgeCommand {
     struct DeadLetters: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List a connector's dead letters, or print one.",
+            commandName: "dead-letters", abstract: "List a connector's dead letters, or print one.",
             discussion: """
                 Example:
                   meshctl bridge dead-letters centre/prices
@@ -90,7 +90,7 @@ extension BridgeCommand {
 
     struct Replay: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Ask a connector to deliver dead letters again.",
+            commandName: "replay", abstract: "Ask a connector to deliver dead letters again.",
             discussion: """
                 The connector does so once it is running, in the order of arrival. A letter that \
                 is refused again stays, with the new reason. So does a message whose record has \
@@ -107,7 +107,7 @@ extension BridgeCommand {
 
     struct Discard: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Ask a connector to delete dead letters.",
+            commandName: "discard", abstract: "Ask a connector to delete dead letters.",
             discussion: """
                 Example:
                   meshctl bridge discard centre/prices --all

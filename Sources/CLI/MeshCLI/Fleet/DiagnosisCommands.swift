@@ -10,7 +10,7 @@ import MeshTrust
 /// What is in the way.
 struct Why: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Explain why a server or a namespace is not in sync.",
+        commandName: "why", abstract: "Explain why a server or a namespace is not in sync.",
         discussion: """
             Prints the first cause and what to do about it. Exits with 0 for in_step (in sync) and \
             relayed (in sync through another server), with 2 for behind, and with 3 for every other \
@@ -59,7 +59,7 @@ struct Why: AsyncParsableCommand {
 /// How servers find each other, rung by rung.
 struct Discovery: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show how this server finds its peers.",
+        commandName: "discovery", abstract: "Show how this server finds its peers.",
         discussion: """
             Lists the multicast beacons on each interface and every address that is dialled. Lines \
             that start with ! are problems; the exit code is then 2.
@@ -121,7 +121,7 @@ struct Discovery: AsyncParsableCommand {
 /// Ends this node's part in the mesh.
 struct Leave: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Remove this server from the mesh permanently.",
+        commandName: "leave", abstract: "Remove this server from the mesh permanently.",
         discussion: """
             Refuses writes, waits up to 15 s until a linked server holds all of this server's \
             records, and then stops meshd. The data stays on disk, but meshd will not start on it \
@@ -157,7 +157,7 @@ struct Leave: AsyncParsableCommand {
 /// A new box for an old place.
 struct Replace: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Create a ticket for a host that replaces a server.",
+        commandName: "replace", abstract: "Create a ticket for a host that replaces a server.",
         discussion: """
             The ticket has the old server's name, site, groups and seeds. Once the new host has \
             joined, the old server is shown as left. If it comes back, its unsent records are \

@@ -6,7 +6,7 @@ import MeshClient
 /// All sites on one screen.
 struct Sites: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show the health of all sites, the worst first.",
+        commandName: "sites", abstract: "Show the health of all sites, the worst first.",
         discussion: """
             With SITE, shows that site's servers and their problems. Run it at the centre: a site \
             knows only about itself and the centre. Exits with 2 if a site is not healthy.
@@ -90,7 +90,7 @@ struct Sites: AsyncParsableCommand {
 /// One line and an exit code for whoever watches.
 struct Check: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Print a one-line health check for Nagios, Icinga or cron.",
+        commandName: "check", abstract: "Print a one-line health check for Nagios, Icinga or cron.",
         discussion: """
             Exits with 0 (OK), 1 (WARNING), 2 (CRITICAL) or 3 (UNKNOWN). A server that is not ready \
             and a site that is offline are critical. Performance data follows the | character.

@@ -7,7 +7,7 @@ import MeshCore
 /// Every node known, one a line.
 struct Peers: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "List the servers of the mesh and their replication state.",
+        commandName: "peers", abstract: "List the servers of the mesh and their replication state.",
         discussion: """
             BEHIND counts the records that a server lacks and this one has. For a server that is not \
             linked, the figure comes from its last report and shows that report's age; ? means \
@@ -131,7 +131,7 @@ extension HealthView {
 /// This node at a glance.
 struct Status: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show the state and health of this server.",
+        commandName: "status", abstract: "Show the state and health of this server.",
         discussion: """
             'unsent' counts the records written at this site that have not reached the centre. Lines \
             that start with ! are problems; the exit code is then 2. A locked server shows its \
@@ -264,7 +264,7 @@ struct DigestCommand: AsyncParsableCommand {
 /// Compares with every peer now.
 struct Sync: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Start anti-entropy with all linked peers now.",
+        commandName: "sync", abstract: "Start anti-entropy with all linked peers now.",
         discussion: """
             Returns at once. Servers also do this by themselves, about every 15 s.
 

@@ -75,6 +75,7 @@ struct PartitionCommand: AsyncParsableCommand {
 
     struct Split: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "split",
             abstract: "Issue the tickets of the partitions that replace a partition.",
             discussion: """
                 Divides the range of PARTITION evenly among the new partitions. An unpartitioned \

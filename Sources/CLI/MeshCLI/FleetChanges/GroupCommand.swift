@@ -50,7 +50,7 @@ struct GroupCommand: AsyncParsableCommand {
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Add sites to a group.",
+            commandName: "add", abstract: "Add sites to a group.",
             discussion: """
                 Signs the change with the enrol key and sends it to the connected server, which \
                 replicates it. Every edge server of the site, present or future, then receives the \
@@ -105,7 +105,7 @@ struct GroupCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Remove sites from a group.",
+            commandName: "remove", abstract: "Remove sites from a group.",
             discussion: """
                 The site's servers stop receiving and serving the group's records and content, even \
                 if their tickets name the group. What they already hold stays on their disks. \

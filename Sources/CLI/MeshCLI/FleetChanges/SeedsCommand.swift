@@ -58,7 +58,7 @@ struct SeedsCommand: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show the fleet's seeds, and which servers use them.",
+            commandName: "show", abstract: "Show the fleet's seeds, and which servers use them.",
             discussion: """
                 Run this against a central server. Exits with 2 unless every status is applied.
 

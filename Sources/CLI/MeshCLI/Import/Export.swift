@@ -8,7 +8,7 @@ import MeshReplication
 /// Prints a namespace.
 struct Export: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Export a namespace as JSON, one record per line.",
+        commandName: "export", abstract: "Export a namespace as JSON, one record per line.",
         discussion: """
             Records are printed in key order. To resume an interrupted export, pass the last key \
             printed to --after. With --signed, the output is the signed commits and their \

@@ -10,7 +10,7 @@ import MeshTableIO
 /// Reads a table into a namespace.
 struct Import: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Import records from a CSV, TSV, xlsx or JSON file.",
+        commandName: "import", abstract: "Import records from a CSV, TSV, xlsx or JSON file.",
         discussion: """
             Each row is stored as a JSON object. Its key is the values of the --key columns, \
             joined with '/'. If several rows have the same key, the last one wins. The format, \

@@ -9,7 +9,7 @@ extension IndexCommand {
     /// Suggests an index for a query.
     struct Suggest: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Suggest an index for a query.",
+            commandName: "suggest", abstract: "Suggest an index for a query.",
             discussion: """
                 Takes the same filters as 'meshctl query' and prints the command that adds the \
                 missing fields to the namespace's index. Prints nothing if the index already \

@@ -15,7 +15,7 @@ struct IndexCommand: AsyncParsableCommand {
 
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Create or replace the index of a namespace.",
+            commandName: "create", abstract: "Create or replace the index of a namespace.",
             discussion: """
                 A field is a path into the JSON value: price, size.width, or variants[].colour for \
                 a field of every array element. Append ':number', ':boolean' or ':text' to convert \
@@ -73,7 +73,7 @@ struct IndexCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Remove the index of a namespace.")
+            commandName: "remove", abstract: "Remove the index of a namespace.")
 
         @OptionGroup var connection: Connection
         @Argument(help: "The namespace.") var namespace: String

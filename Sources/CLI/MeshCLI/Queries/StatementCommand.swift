@@ -16,7 +16,7 @@ struct StatementCommand: AsyncParsableCommand {
 
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Create or replace a saved statement.",
+            commandName: "create", abstract: "Create or replace a saved statement.",
             discussion: """
                 Run this against a central server. Each server executes the statement over its own \
                 data, for example with GET /v1/statements/cheap?max=500. A parameter that consists \
@@ -46,7 +46,7 @@ struct StatementCommand: AsyncParsableCommand {
 
     struct Run: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Run a saved statement.",
+            commandName: "run", abstract: "Run a saved statement.",
             discussion: """
                 Example:
                   meshctl statement run cheap max=500
@@ -103,7 +103,8 @@ struct StatementCommand: AsyncParsableCommand {
     }
 
     struct Remove: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Remove a saved statement.")
+        static let configuration = CommandConfiguration(
+            commandName: "remove", abstract: "Remove a saved statement.")
 
         @OptionGroup var connection: Connection
         @Argument(help: "The name of the statement.") var name: String
@@ -116,7 +117,7 @@ extension NamespaceCommand {
     /// What the values of a namespace have to be.
     struct Schema: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show, set or remove the JSON Schema of a namespace.",
+            commandName: "schema", abstract: "Show, set or remove the JSON Schema of a namespace.",
             discussion: """
                 The file holds a JSON Schema (draft 2020-12), such as pydantic generates. It cannot \
                 refer to other documents. Set it on a central server. Each server validates the \

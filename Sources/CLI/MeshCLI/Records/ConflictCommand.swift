@@ -6,7 +6,7 @@ import MeshClient
 /// Values that contradict each other.
 struct Conflicts: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "List keys with conflicting concurrent writes.",
+        commandName: "conflicts", abstract: "List keys with conflicting concurrent writes.",
         discussion: """
             The first value listed for a key is the one that reads return. To resolve a conflict, \
             write the correct value with 'meshctl put', which replaces all the versions listed. \

@@ -14,6 +14,7 @@ import MeshTrust
 /// Signs and submits erasures.
 struct Erase: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+        commandName: "erase",
         abstract: "Remove every version of some keys from the files of all servers.",
         discussion: """
             Shows what matches, asks for confirmation, and signs one erasure per scope with the \

@@ -8,6 +8,7 @@ import MeshClient
 /// Shows the progress of erasures.
 struct Erasures: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+        commandName: "erasures",
         abstract: "Show which servers and connectors have carried out erasures.",
         discussion: """
             Lists the erasures, or with an ID the state of each server and sink. Exits with 2 while \

@@ -17,7 +17,7 @@ struct NamespaceCommand: AsyncParsableCommand {
 
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Create a namespace.",
+            commandName: "create", abstract: "Create a namespace.",
             discussion: """
                 Signs the policy and sends it to a central server. A new namespace needs --audience, \
                 --writers and --merge. With --change, an existing one is changed as by 'meshctl \
@@ -76,7 +76,7 @@ struct NamespaceCommand: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show the policy of one namespace.")
+            commandName: "show", abstract: "Show the policy of one namespace.")
 
         @OptionGroup var connection: Connection
         @OptionGroup var output: Output

@@ -11,6 +11,7 @@ extension NamespaceCommand {
     /// Ends a namespace that no app uses any more.
     struct Retire: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "retire",
             abstract: "Make a namespace read-only, and optionally delete its records.",
             discussion: """
                 Signs a policy that forbids all writes. Existing records stay readable. With \

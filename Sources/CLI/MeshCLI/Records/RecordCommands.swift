@@ -36,7 +36,7 @@ enum SecretFile {
 /// Reads a key.
 struct Get: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Print the value of a key.",
+        commandName: "get", abstract: "Print the value of a key.",
         discussion: """
             Prints the value exactly as it was written. Exits with 4 if the key has no value. \
             Warns on standard error if the key has siblings (concurrent versions).
@@ -71,7 +71,7 @@ struct Get: AsyncParsableCommand {
 /// Lists keys.
 struct List: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "List keys and their values.",
+        commandName: "list", abstract: "List keys and their values.",
         discussion: """
             Exits with 4 if there are none.
 
@@ -132,7 +132,7 @@ struct List: AsyncParsableCommand {
 /// Follows changes.
 struct Watch: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Stream changes as JSON, one per line.",
+        commandName: "watch", abstract: "Stream changes as JSON, one per line.",
         discussion: """
             The stream includes checkpoint lines. Pass a checkpoint to --since to resume from it, \
             on this server or another server of the same site.

@@ -12,7 +12,7 @@ struct RightsCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List this site's servers and their stranded rights.",
+            commandName: "status", abstract: "List this site's servers and their stranded rights.",
             discussion: """
                 STRANDED is the number of counters to which an unreachable server holds rights. \
                 Exits with 2 if there are any.
@@ -48,7 +48,7 @@ struct RightsCommand: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show which servers may subtract how much of a counter.",
+            commandName: "show", abstract: "Show which servers may subtract how much of a counter.",
             discussion: """
                 Example:
                   meshctl rights show stock soup
@@ -88,6 +88,7 @@ struct RightsCommand: AsyncParsableCommand {
             """
 
         static let configuration = CommandConfiguration(
+            commandName: "release",
             abstract: "Let this site sell the share of a server that is switched off.",
             discussion: """
                 Run this against another server of the same site. It needs neither the centre nor \

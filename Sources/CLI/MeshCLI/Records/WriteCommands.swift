@@ -68,7 +68,7 @@ enum Input {
 /// Writes a key.
 struct Put: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Write the value of a key and print its ETag.",
+        commandName: "put", abstract: "Write the value of a key and print its ETag.",
         discussion: """
             \(Durability.discussion)
 
@@ -119,7 +119,7 @@ struct Put: AsyncParsableCommand {
 /// Deletes a key.
 struct Delete: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Delete a key.",
+        commandName: "delete", abstract: "Delete a key.",
         discussion: """
             \(Durability.discussion)
 

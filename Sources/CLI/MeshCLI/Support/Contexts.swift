@@ -70,7 +70,7 @@ struct ContextCommand: ParsableCommand {
 
     struct Add: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Add or replace a context.")
+            commandName: "add", abstract: "Add or replace a context.")
 
         @Argument(help: "The name of the context.") var name: String
         @Option(help: "The URL of the server: http://HOST:PORT or https://HOST:PORT.")
@@ -122,7 +122,8 @@ struct ContextCommand: ParsableCommand {
 
     struct Use: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Set the default context ('local' is this host's server).")
+            commandName: "use", abstract: "Set the default context ('local' is this host's server)."
+        )
 
         @Argument(help: "The name of the context.") var name: String
 
@@ -154,7 +155,8 @@ struct ContextCommand: ParsableCommand {
     }
 
     struct Remove: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Remove a context.")
+        static let configuration = CommandConfiguration(
+            commandName: "remove", abstract: "Remove a context.")
 
         @Argument(help: "The name of the context.") var name: String
 

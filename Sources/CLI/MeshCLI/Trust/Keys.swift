@@ -18,6 +18,7 @@ struct KeysCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "status",
             abstract: "Show the current keys and which of them are in the key directory.",
             discussion: """
                 If a server is reachable, its root document version is shown too. Servers link \
@@ -86,7 +87,7 @@ struct KeysCommand: AsyncParsableCommand {
 
     struct Send: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Send the root document and mesh secret to a server.",
+            commandName: "send", abstract: "Send the root document and mesh secret to a server.",
             discussion: """
                 The server replicates them to the rest of the mesh. Changes to the mesh secret are \
                 sent only over the admin socket.
@@ -191,7 +192,7 @@ extension KeysCommand {
     /// A further version of the root document.
     struct Rotate: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Replace one of the mesh's keys.",
+            commandName: "rotate", abstract: "Replace one of the mesh's keys.",
             discussion: """
                 Signs the next version of the root document, writes it to the key directory and \
                 sends it to the connected server, which replicates it. Each server restarts \

@@ -12,6 +12,7 @@ struct SessionCommand: AsyncParsableCommand {
 
     struct Pair: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "pair",
             abstract: "Show a QR code that signs a phone in to the console, read-only.",
             discussion: """
                 The code works once, for five minutes, at the server that made it. If standard \
@@ -101,6 +102,7 @@ struct SessionCommand: AsyncParsableCommand {
 
     struct Revoke: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "revoke",
             abstract: "Sign a phone out on all servers of its site, or cancel its unused link.",
             discussion: """
                 Example:

@@ -22,7 +22,7 @@ struct TokenCommand: AsyncParsableCommand {
 
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Create an API token and write its secret to a file.",
+            commandName: "create", abstract: "Create an API token and write its secret to a file.",
             discussion: """
                 A permission has the form NAMESPACE[:RIGHT[:PREFIX]]. RIGHT is r (read), a (read, \
                 and write keys that have no value) or w (read, write and delete). PREFIX restricts \
@@ -108,7 +108,7 @@ struct TokenCommand: AsyncParsableCommand {
 
     struct Revoke: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Revoke a token on all servers of its site.",
+            commandName: "revoke", abstract: "Revoke a token on all servers of its site.",
             discussion: """
                 Example:
                   meshctl token revoke pos.token

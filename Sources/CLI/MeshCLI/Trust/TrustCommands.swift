@@ -12,7 +12,7 @@ import MeshTrust
 /// Takes a server out of the mesh, whether it agrees or not.
 struct Revoke: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Permanently remove a stolen or broken server.",
+        commandName: "revoke", abstract: "Permanently remove a stolen or broken server.",
         discussion: """
             Signs a revocation with the revoke key and sends it to the connected server, which \
             replicates it. No server links with the revoked one again. An offline site receives \

@@ -6,7 +6,7 @@ import MeshClient
 /// Gives a locked server its storage key, over a link or by a one-time code.
 struct Unlock: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Release the escrowed key of a locked, encrypted server.",
+        commandName: "unlock", abstract: "Release the escrowed key of a locked, encrypted server.",
         discussion: """
             A server that joined with --encrypted (--sealed) fetches its key from another server \
             at every start. A server on the same LAN supplies it automatically. A central server \
