@@ -8,7 +8,7 @@
                                                   went well, and how often no server answered
 
 SERVER is a URL, TOKEN a file. $TILL_PAUSE is how long a customer takes, in seconds (0.05). A sale is an order, a receipt and one piece less in stock: three namespaces, all or none. It has one
-name, under which it is asked for until somebody answers.
+name, under which it is asked for until somebody answers. $TILL_TIMEOUT is how long it waits for one server (1).
 """
 import json
 import os
@@ -34,7 +34,7 @@ class Site:
         for server in list(self.servers):
             try:
                 request = urllib.request.Request(server + path, body and json.dumps(body).encode(), head)
-                with urllib.request.urlopen(request, timeout=1) as answer:
+                with urllib.request.urlopen(request, timeout=float(os.environ.get("TILL_TIMEOUT", "1"))) as answer:
                     found = json.load(answer)
             except urllib.error.HTTPError as error:
                 if error.code < 500:
@@ -94,7 +94,8 @@ def read(namespace, site, path):
         try:
             site.ask(f"/v1/records/{namespace}?limit=5")
             good += 1
-        except OSError:
+        except OSError as error:
+            print(f"till: no server answered; the last of {site.servers} failed with: {error}", file=sys.stderr)
             bad += 1
         path.write_text(f"{good} {bad}\n")
         time.sleep(0.1)
