@@ -28,7 +28,11 @@ package struct LinkProxy: Sendable {
 final class Dialler: Sendable {
     typealias Initializer = @Sendable (any Channel) -> EventLoopFuture<Void>
 
-    let history = Mutex(DialHistory())
+    /// The TCP segment size beyond the LAN, which limits both directions. Tunnels and mobile
+    /// networks drop large packets without ICMP, and this size fits an IPv4 MTU of 1,000 bytes.
+    private static let routedSegmentSize: Int = 960
+
+    private let history = Mutex(DialHistory())
     private let group: any EventLoopGroup
     private let timeout: Duration
 
@@ -41,10 +45,10 @@ final class Dialler: Sendable {
         over route: Route, initializer: @escaping Initializer
     ) async throws(DialError) -> any Channel {
         let loop = group.next()
-        let (limit, segmentSize) = history.withLock {
-            ($0.timeout(for: route.key, base: timeout), $0.segmentSize(for: route.key))
+        let (limit, ordered) = history.withLock {
+            ($0.timeout(for: route.key, base: timeout), $0.ordered(route.addresses, for: route.key))
         }
-        let targets = route.addresses.compactMap {
+        let targets = ordered.compactMap {
             HostPort.address($0.bareHost, port: Int($0.port))
         }
         guard let first = targets.first else {
@@ -54,9 +58,10 @@ final class Dialler: Sendable {
             .connectTimeout(.nanoseconds(limit.nanoseconds))
             .channelOption(.socketOption(.so_keepalive), value: 1)
             .channelInitializer(initializer)
-        if let segmentSize {
+        if !targets.allSatisfy(Self.isOnLAN) {
             bootstrap = bootstrap.channelOption(
-                .tcpOption(NIOBSDSocket.Option(rawValue: TCP_MAXSEG)), value: .init(segmentSize))
+                .tcpOption(NIOBSDSocket.Option(rawValue: TCP_MAXSEG)), value: Self.routedSegmentSize
+            )
         }
         let attempt =
             targets.count == 1
@@ -66,7 +71,12 @@ final class Dialler: Sendable {
         let start = ContinuousClock.now
         do {
             let channel = try await attempt.get()
-            history.withLock { $0.connected(route.key, after: ContinuousClock.now - start) }
+            let target: Address? = channel.remoteAddress.flatMap {
+                HostPort.dialable($0, port: route.key.port)
+            }
+            history.withLock {
+                $0.connected(route.key, at: target ?? route.key, after: ContinuousClock.now - start)
+            }
             return channel
         } catch ChannelError.connectTimeout {
             history.withLock { $0.timedOut(route.key) }
@@ -76,6 +86,11 @@ final class Dialler: Sendable {
             throw DialError(
                 (cause as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(cause)")
         }
+    }
+
+    private static func isOnLAN(_ target: SocketAddress) -> Bool {
+        guard let interface = BeaconPort.interface(of: target) else { return false }
+        return interface == "lo" || BeaconPort.isSegment(interface, among: nil)
     }
 
     /// - Parameter route: leads to the proxy.
@@ -104,16 +119,18 @@ final class Dialler: Sendable {
 }
 
 /// Hands resolved addresses to NIO, which tries them in parallel (RFC 8305).
+///
+/// NIO starts with the AAAA result, so that gets the family of the first address.
 private struct ResolvedName: Resolver, Sendable {
     let addresses: [SocketAddress]
     let loop: any EventLoop
 
     func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
-        loop.makeSucceededFuture(addresses.filter { $0.protocol == .inet })
+        loop.makeSucceededFuture(addresses.filter { $0.protocol != addresses.first?.protocol })
     }
 
     func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
-        loop.makeSucceededFuture(addresses.filter { $0.protocol == .inet6 })
+        loop.makeSucceededFuture(addresses.filter { $0.protocol == addresses.first?.protocol })
     }
 
     func cancelQueries() {}

@@ -13,17 +13,18 @@ import Testing
             #expect(history.timeout(for: address, base: .seconds(2)) == .seconds(seconds))
             history.timedOut(address)
         }
-        history.connected(address, after: .seconds(3))
+        history.connected(address, at: address, after: .seconds(3))
         #expect(history.timeout(for: address, base: .seconds(2)) == .seconds(6))
     }
 
-    @Test func `uses minimal segments only when reduced ones carried nothing`() {
+    @Test func `takes turns among the addresses of a name`() {
         var history = DialHistory()
-        #expect(history.segmentSize(for: address) == nil)
-        for (bytes, size) in [(0, 1200), (50_000, 1200), (0, 536), (0, 1200)] {
-            history.stalled(address, after: .seconds(25), bytesDelivered: bytes)
-            #expect(history.segmentSize(for: address) == size)
+        let targets: [Address] = (1...3).compactMap { Address(host: "10.0.0.\($0)", port: 7374) }
+        for expected in targets + targets {
+            #expect(history.ordered(targets, for: address).first == expected)
+            history.connected(address, at: expected, after: .zero)
         }
+        #expect(history.ordered([targets[1]], for: address) == [targets[1]])
     }
 
     @Test(arguments: [

@@ -2,19 +2,16 @@
 
 package import MeshCore
 
-/// Adapts the connect timeout and the TCP segment size to what happened at an address before.
+/// Adapts the connect timeout and the order of a name's addresses to earlier dials.
 package struct DialHistory: Sendable {
     private struct Path {
         var timeouts = 0
         var connectTime = Duration.zero
-        var segmentSize: Int?
+        /// The addresses that have accepted a connection, the latest last.
+        var used: [Address] = []
     }
 
     private static let addressesMax = 1024
-    /// Fits the minimum MTU of IPv6, and so nearly every tunnel.
-    private static let reducedSegment = 1200
-    /// Fits the 576 bytes that every IPv4 host accepts.
-    private static let minimalSegment = 536
 
     private var paths: [Address: Path] = [:]
 
@@ -28,26 +25,24 @@ package struct DialHistory: Sendable {
         return max(base * [1, 2, 2, 4][path.timeouts % 4], min(path.connectTime * 2, base * 4))
     }
 
-    /// The maximum segment size to announce, which limits both directions; nil for the default.
-    package func segmentSize(for address: Address) -> Int? { paths[address]?.segmentSize }
+    /// Puts the least recently used address first, so that repeated dials reach every server.
+    package func ordered(_ targets: [Address], for address: Address) -> [Address] {
+        let used: [Address] = paths[address]?.used ?? []
+        return targets.filter { !used.contains($0) } + used.filter(targets.contains)
+    }
 
     /// A connection attempt got no answer.
     package mutating func timedOut(_ address: Address) { update(address) { $0.timeouts += 1 } }
 
     /// A connection attempt succeeded.
-    package mutating func connected(_ address: Address, after time: Duration) {
-        update(address) { ($0.timeouts, $0.connectTime) = (0, time) }
-    }
-
-    /// A connection timed out or was reset, as happens when a path silently drops large packets.
     ///
-    /// An outage looks the same, so the costly minimal size is tried only after a short connection
-    /// that carried almost nothing, and only for one connection at a time.
-    package mutating func stalled(_ address: Address, after age: Duration, bytesDelivered: Int) {
-        let wasUseless = age < .seconds(180) && bytesDelivered < 8192
+    /// - Parameter target: the IP address that accepted it.
+    package mutating func connected(_ address: Address, at target: Address, after time: Duration) {
         update(address) { path in
-            let isStillTooLarge = wasUseless && path.segmentSize == Self.reducedSegment
-            path.segmentSize = isStillTooLarge ? Self.minimalSegment : Self.reducedSegment
+            path.timeouts = 0
+            path.connectTime = time
+            path.used = path.used.filter { $0 != target }.suffix(AddressCache.addressesMax)
+            path.used.append(target)
         }
     }
 
