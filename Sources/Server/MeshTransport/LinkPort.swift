@@ -14,8 +14,6 @@ package final class LinkPort: Sendable {
     package struct Limits: Sendable {
         /// Connections that have not proven who they are, in all.
         package var halfOpen = 64
-        /// The same, from one address.
-        package var halfOpenPerHost = 4
         /// How many of them may receive a root document without counting towards `halfOpen`.
         /// Otherwise a few slow sites would keep all others out after a key rotation.
         package var rootTransfers = 512
@@ -30,9 +28,9 @@ package final class LinkPort: Sendable {
 
     private struct State {
         var nextNumber: UInt64 = 1
-        var halfOpen: [UInt64: String] = [:]
-        /// The members of `halfOpen` that are being sent a root document.
-        var rootTransfers: Set<UInt64> = []
+        var slots: HandshakeSlots
+        /// The incoming connections whose handshake is under way.
+        var halfOpen: [UInt64: any Channel] = [:]
         var refused: UInt64 = 0
         var epochs = EpochChoice()
         var mayDial = true
@@ -54,7 +52,7 @@ package final class LinkPort: Sendable {
     private let identity: LinkIdentity
     private let callbacks: LinkCallbacks
     private let limits: Limits
-    private let state = Mutex(State())
+    private let state: Mutex<State>
     private let shared = SharedBuffers()
     private let packs: Bool
     private let proxy: LinkProxy?
@@ -71,6 +69,9 @@ package final class LinkPort: Sendable {
         packs: Bool = false, proxy: LinkProxy? = nil, addresses: AddressStorage = AddressStorage(),
         limits: Limits = Limits()
     ) {
+        let slots = HandshakeSlots(
+            capacity: limits.halfOpen, rootTransfersMax: limits.rootTransfers)
+        state = Mutex(State(slots: slots))
         self.packs = packs
         self.proxy = proxy
         dialler = Dialler(group: group, timeout: limits.dial)
@@ -160,27 +161,11 @@ package final class LinkPort: Sendable {
     /// - Parameter attempt: nil for an incoming connection.
     private func prepare(_ channel: any Channel, for attempt: Attempt?) -> EventLoopFuture<Void> {
         let dialled = attempt?.address
-        let host = channel.remoteAddress?.ipAddress ?? ""
-        let number: UInt64? = state.withLock { state in
-            let sameHost = state.halfOpen.values.count { $0 == host }
-            let capacity = limits.halfOpen + min(state.rootTransfers.count, limits.rootTransfers)
-            if dialled == nil,
-                state.halfOpen.count >= capacity || sameHost >= limits.halfOpenPerHost
-            {
-                state.refused += 1
-                return nil
-            }
+        let number: UInt64 = state.withLock { state in
             defer { state.nextNumber += 1 }
-            if dialled == nil { state.halfOpen[state.nextNumber] = host }
             return state.nextNumber
         }
-        guard let number else { return channel.close() }
-        channel.closeFuture.whenComplete { _ in
-            self.state.withLock {
-                $0.halfOpen[number] = nil
-                $0.rootTransfers.remove(number)
-            }
-        }
+        guard dialled != nil || admit(channel, as: number) else { return channel.close() }
         let secret = Bytes32(Sodium.random(32)) ?? .zero
         let known = identity.secrets.all.count
         let back =
@@ -201,10 +186,32 @@ package final class LinkPort: Sendable {
                 handler.onHandshake = { attempt.results.continuation.yield((id, $0)) }
             } else {
                 handler.onSendingRoot = {
-                    self.state.withLock { _ = $0.rootTransfers.insert(number) }
+                    self.state.withLock { $0.slots.beganRootTransfer(on: number) }
                 }
             }
             try channel.pipeline.syncOperations.addHandler(handler)
+        }
+    }
+
+    private func admit(_ channel: any Channel, as number: UInt64) -> Bool {
+        let host: String = channel.remoteAddress?.ipAddress ?? ""
+        let admission: HandshakeSlots.Admission = state.withLock { state in
+            let admission: HandshakeSlots.Admission = state.slots.admit(number, from: host)
+            if admission != .accepted { state.refused += 1 }
+            if admission != .refused { state.halfOpen[number] = channel }
+            return admission
+        }
+        if case .replaces(let other) = admission {
+            state.withLock { $0.halfOpen[other] }?.close(promise: nil)
+        }
+        channel.closeFuture.whenComplete { _ in self.release(number) }
+        return admission != .refused
+    }
+
+    private func release(_ number: UInt64) {
+        state.withLock { state in
+            state.slots.release(number)
+            state.halfOpen[number] = nil
         }
     }
 
@@ -220,7 +227,7 @@ package final class LinkPort: Sendable {
     private func tracked() -> LinkCallbacks {
         var tracked: LinkCallbacks = callbacks
         tracked.established = { connection, peer in
-            self.state.withLock { $0.halfOpen[connection.number] = nil }
+            self.release(connection.number)
             self.callbacks.established(connection, peer)
         }
         return tracked

@@ -39,11 +39,19 @@ def test_an_http_request_is_closed_without_a_response(centre):
     eventually(lambda: centre.events("link_not_a_peer") == 1, "the count")
 
 
-def test_a_host_may_have_few_unfinished_handshakes(centre):
+def test_a_host_may_use_every_handshake_slot_until_another_needs_one(centre):
+    def is_answered(source):
+        client = socket.create_connection(("127.0.0.1", centre.link_port), 20, (source, 0))
+        with suppress(ConnectionError):
+            connections.enter_context(client).sendall(b"MSH1\1\1\xff\xff\xff\xff\0\0")
+            return client.recv(4) == b"MSH1"
+        return False
+
     with ExitStack() as connections:
-        for _ in range(40):
-            connections.enter_context(connect(centre))
-        eventually(lambda: centre.events("half_open_refused") >= 30, "the refusals")
+        assert [is_answered("127.0.0.1") for _ in range(70)] == [True] * 64 + [False] * 6
+        assert is_answered("127.0.0.2")
+        eventually(lambda: centre.events("half_open_refused") == 7, "the refusals")
+        eventually(lambda: centre.events("handshake_failed") >= 1, "the close of the replaced connection")
 
 
 @pytest.mark.parametrize(

@@ -169,7 +169,7 @@ final class Crowd: Sendable {
                         : .dialFailed(address: address, DialFailure(.unreachable, reason)))
             case .input(let index, let input): step(members[index], index, input)
             }
-            // A server lets in few strangers of one host at once.
+            // The servers join a few at a time, so that no handshake is refused.
             while members.count < count, members.count(where: { $0.connection == nil }) < 4 {
                 members.append(try member(members.count))
                 step(members[members.count - 1], members.count - 1, .tick(wall: wall))
