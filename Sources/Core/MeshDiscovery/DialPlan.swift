@@ -309,13 +309,13 @@ package struct DialPlan: Sendable {
         target.isSelf = failure.cause == .ownAddress
         // Every network change makes a server dial its own address again, which is no outage.
         target.failures = target.isSelf ? 1 : target.failures + 1
+        let followsOutage: Bool = target.lastFailure?.cause.isOfPath == true
         target.lastFailure = failure
         let since = target.failingSince ?? now
         target.failingSince = since
-        // Whoever turned a seed away that has worked before may just be crowded: all sites dial the
-        // centre at once when its line is back.
-        let isDown =
-            failure.cause.isOfPath || (target.hasWorked && failure.cause == .wrongMesh)
+        // A crowded server can close in the middle of a handshake, as one of another mesh does.
+        let mayBeCrowded: Bool = failure.cause == .wrongMesh && (target.hasWorked || followsOutage)
+        let isDown: Bool = failure.cause.isOfPath || mayBeCrowded
         var pause = pause(of: target, failing: isDown ? now.since(since) : nil)
         // A beacon can be replayed by anyone who heard it.
         if target.rung == .beacon { pause = max(pause, tuning.beaconPause * 1.34) }

@@ -123,10 +123,27 @@ package struct Diagnosis {
     }
 
     private func dialFailure(of server: ServerFacts) -> HealthIssue? {
-        let failed = facts.addresses.filter { $0.node == server.id && $0.failures > 0 }
+        // A server behind a load balancer is gossiped with the balancer's address.
+        let all: [AddressFacts] = facts.addresses.filter {
+            $0.failures > 0 && !($0.source == .told && $0.lastFailure?.cause == .ownAddress)
+        }
+        var failed: [AddressFacts] = all.filter { $0.node == server.id }
+        if server.isCentral, !facts.own.isCentral, !facts.centre.hasPath,
+            !failed.contains(where: { $0.source == .seed })
+        {
+            failed = all.filter { mayLead($0, toSite: server.standing.site) } + failed
+        }
         // A refusal says more than a timeout.
         let worst = failed.first { $0.lastFailure?.cause != .unreachable } ?? failed.first
         return worst.flatMap { Self.failure(of: $0, subject: server.name) }
+    }
+
+    /// A seed can lead to any server of a site, and after a restart that site is unknown.
+    private func mayLead(_ address: AddressFacts, toSite site: String) -> Bool {
+        guard address.source == .seed, address.lastFailure?.cause != .ownAddress else {
+            return false
+        }
+        return address.node.flatMap(facts.peer).map { $0.standing.site == site } ?? true
     }
 
     private static func failure(of address: AddressFacts, subject: String) -> HealthIssue? {

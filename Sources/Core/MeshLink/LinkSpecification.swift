@@ -42,7 +42,9 @@ package enum LinkError: Error, Hashable {
     case unknownEpoch(UInt32)
     /// The handshake failed: another mesh, or another secret.
     case handshake(NoiseError)
-    /// The peer that was dialled closed before it had proven anything.
+    /// The dialled address closed the connection before it had sent a preamble.
+    case closedEarly
+    /// The dialled server sent its preamble, and closed instead of answering the handshake.
     case turnedAway
     /// The peer's certificate was refused.
     case certificate(String)
@@ -84,8 +86,10 @@ extension LinkError: CustomStringConvertible {
         case .handshake(.notAuthentic):
             "the handshake failed: the peer belongs to another mesh or has a different secret"
         case .handshake(let error): "the handshake failed: \(error)"
+        case .closedEarly:
+            "the connection was closed without a response: a load balancer has no server behind it, or the server is busy"
         case .turnedAway:
-            "the remote end closed the connection during the handshake: it belongs to another mesh, has a different secret or is overloaded"
+            "the remote end closed the connection during the handshake: it belongs to another mesh or has a different secret"
         case .certificate(let reason): "the peer's certificate was refused: \(reason)"
         case .keyMismatch: "the peer's certificate does not match its link key"
         case .selfConnect: "the address belongs to this server"
@@ -119,7 +123,7 @@ extension LinkError: CustomStringConvertible {
         case .noCommonVersion, .rootTooLarge: .noCommonVersion
         case .unknownEpoch: .unknownEpoch
         case .handshake: .handshake
-        case .turnedAway: .turnedAway
+        case .closedEarly, .turnedAway: .turnedAway
         case .certificate: .certificate
         case .keyMismatch: .keyMismatch
         case .selfConnect: .selfConnect

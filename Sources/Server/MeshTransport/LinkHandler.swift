@@ -218,6 +218,7 @@ final class LinkHandler: ChannelDuplexHandler {
     private func fail(_ error: LinkError, _ context: ChannelHandlerContext) {
         // A mesh server that responds only after the timeout has still timed out.
         if !isLate || error == .webServer { (failure, reason) = (error, "\(error)") }
+        write(machine.refusal(for: error), context)
         context.close(promise: nil)
     }
 
@@ -344,8 +345,8 @@ final class LinkHandler: ChannelDuplexHandler {
         shared.rootDownloads.withLock { [number] in _ = $0.remove(number) }
         // A responder that cannot open the first message says nothing: it does not know to whom.
         if deadline != nil, dialled != nil, failure == nil, !isLate, !isSettling {
-            failure = .turnedAway
-            reason = "\(LinkError.turnedAway)"
+            failure = machine.closeError
+            reason = "\(machine.closeError)"
         }
         deadline?.cancel()
         if let onHandshake {

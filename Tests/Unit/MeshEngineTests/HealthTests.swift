@@ -198,6 +198,16 @@ private let localCases: [Case] = [
         #expect(Assessment(facts).siteIssues == [expected])
     }
 
+    @Test func `explain an unreachable centre by a seed that has not worked since the start`() {
+        let centre = server("centre", .away)
+        var facts = HealthFacts(own: server("a"))
+        facts.peers = [centre]
+        facts.centre = .unreachable(centre.id)
+        facts.addresses = [seed(failures: 1)]
+        let cause = Diagnosis(Assessment(facts)).server(centre, sharesRecords: true)
+        #expect(cause.text(.address) == "hq:7374" && cause.text(.reason) == "timed out")
+    }
+
     @Test func `prefer a refusal to a timeout as the reason for a missing link`() {
         let peer = server("b", .away)
         var (timeout, refusal) = (seed(failures: 5), seed(failures: 1))

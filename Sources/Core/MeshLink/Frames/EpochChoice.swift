@@ -26,7 +26,8 @@ package struct EpochChoice: Sendable {
     /// A dial came to an end: with a link, or why not.
     package mutating func ended(_ address: Address, _ error: LinkError?) {
         switch error {
-        case .turnedAway, .unknownEpoch, .handshake:
+        // Up to release 0.3.0, a server closes without a preamble if it lacks the epoch.
+        case .closedEarly, .turnedAway, .unknownEpoch, .handshake:
             if failures.count >= Self.addressesMax { failures = [:] }
             failures[address, default: 0] &+= 1
         default: failures[address] = nil

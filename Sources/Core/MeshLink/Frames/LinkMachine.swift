@@ -94,6 +94,17 @@ package struct LinkMachine: ~Copyable {
         return WebServerDetection.probe
     }
 
+    /// What it means if the dialled end closes the connection at this point of the handshake.
+    package var closeError: LinkError { phase == .second ? .turnedAway : .closedEarly }
+
+    /// What to send before closing, so that the dialler can tell a refusal from an outage.
+    package func refusal(for error: LinkError) -> [UInt8] {
+        switch error {
+        case .noCommonVersion, .unknownEpoch: isInitiator ? [] : preamble()
+        default: []
+        }
+    }
+
     /// The multiplexer that an established link must use; nil if it sends messages in order.
     package func multiplexer(for peer: Peer) -> Multiplexer? {
         guard peer.isMultiplexed(from: identity.certificate.ticket.site) else { return nil }

@@ -97,7 +97,8 @@ final class LinkHandler: Sendable {
                 partitions.relay.linkUp(connection, peer.certificate)
             }
         }
-        let origin: LinkOrigin = origin(of: connection)
+        let origin: LinkOrigin = origin(
+            of: connection, isSameSite: peer.certificate.ticket.site == own.ticket.site)
         logger.log(
             .linkUp, "Link up",
             metadata: [
@@ -107,9 +108,11 @@ final class LinkHandler: Sendable {
         engine.post(.linkUp(link, peer, origin))
     }
 
-    private func origin(of connection: LinkConnection) -> LinkOrigin {
+    private func origin(of connection: LinkConnection, isSameSite: Bool) -> LinkOrigin {
         let remote: String? = connection.remote.map { HostPort.text($0) }
-        let interface: String? = connection.remote.flatMap(BeaconPort.interface)
+        // A connection from another site may have the address of a load balancer on this LAN.
+        let isDirect: Bool = isSameSite || connection.dialled != nil
+        let interface: String? = isDirect ? connection.remote.flatMap(BeaconPort.interface) : nil
         return LinkOrigin(
             remote: remote ?? connection.dialled?.description ?? "?:0", dialled: connection.dialled,
             isLocal: interface != nil,
