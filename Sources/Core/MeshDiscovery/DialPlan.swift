@@ -61,6 +61,8 @@ package struct DialPlan: Sendable {
         package var dials = 0
         /// Why the last dial failed.
         package var lastFailure: DialFailure?
+        /// Recent dials that only reached a server which was already linked.
+        var repeats: Int = 0
         var nextDial: Instant
         var lastDial: Instant?
         var lastHeard: Instant
@@ -209,15 +211,17 @@ package struct DialPlan: Sendable {
     ///
     /// - Parameters:
     ///   - most: no more than so many at once; the rest stays due.
+    ///   - bypassed: the servers whose seeds are dialled anyway, to reach another behind them.
     ///   - verdict: what is thought of a node that was met at an address.
     package mutating func due(
-        now: Instant, linked: Set<NodeID>, atMost most: Int = .max,
+        now: Instant, linked: Set<NodeID>, bypassing bypassed: Set<NodeID> = [],
+        atMost most: Int = .max,
         verdict: (NodeID) -> Verdict = { _ in .wanted }
     ) -> [Address] {
         var ready: [Address] = []
         for (address, target) in targets
         where target.nextDial <= now && !target.isDialling && !target.isSelf {
-            guard let node = target.node else {
+            guard let node = target.node, !(target.rung == .seed && bypassed.contains(node)) else {
                 ready.append(address)
                 continue
             }
@@ -248,6 +252,7 @@ package struct DialPlan: Sendable {
                 continue
             }
             guard target.rung == .seed || spend(now) else { continue }
+            if now.since(target.nextDial) > tuning.longestPause { targets[address]?.repeats = 0 }
             targets[address]?.isDialling = true
             targets[address]?.lastDial = now
             targets[address]?.dials += 1
@@ -293,6 +298,16 @@ package struct DialPlan: Sendable {
         target.hasWorked = true
         target.nextDial = now.advanced(by: entropy.jittered(tuning.firstPause, by: 0.5))
         targets[address] = target
+    }
+
+    /// A dial reached a server that is already linked. Repeats slow down, because every site
+    /// searches at once when the centre is overloaded.
+    package mutating func avoided(_ node: NodeID, at address: Address, now: Instant) {
+        guard let repeats = targets[address]?.repeats else { return }
+        linked(address, to: node, now: now)
+        let pause: Duration = tuning.firstPause * min(1 + repeats / 2, 8)
+        targets[address]?.repeats = repeats + 1
+        targets[address]?.nextDial = now.advanced(by: entropy.jittered(pause, by: 0.25))
     }
 
     /// A dial failed, or its link closed before it stood.

@@ -108,10 +108,8 @@ package struct Engine {
         case .datagram(let bytes, let host): membership.receive(bytes, from: host, now: now)
         case .beaconReceived(let node, let incarnation, let address):
             receive(beacon: .init(address: address, incarnation: incarnation, at: now), of: node)
-        case .dialFailed(let address, let failure):
-            dialler.failed(
-                address, with: failure, links: links, membership: &membership, now: now, &out)
-        case .mayDial(let networks): dialler.restrictGossip(to: networks)
+        case .dialFailed, .dialAvoided, .mayDial:
+            dialler.handle(input, links: links, membership: &membership, now: now, &out)
         case .networkChanged: networkChanged(now)
 
         case .committed(let messages): for message in messages { committed(message, now) }
@@ -474,7 +472,8 @@ package struct Engine {
         gateway.announce(links: links, membership: &membership, plan: dialler.plan, now: now)
         centres.closeSurplusLinks(links, &out)
         if isRelieved(now) {
-            for link in links.sorted(where: { !$0.isSameSite }) { out.close(link, .otherGateway) }
+            GatewayRole.closeWANLinks(
+                links, membership: membership, isDiskFailing: selfCheck.isDiskFailing, &out)
         }
         dial(now)
         dialler.closeSurplusLink(
@@ -495,10 +494,9 @@ package struct Engine {
 
     private mutating func dial(_ now: Instant) {
         guard dialler.plan.mayBeDue(now: now) else { return }
-        var wan = Dialler.WANPolicy(isRelieved: isRelieved(now), isSearching: gateway.isSearching)
-        wan.isAllowed = centres.dialFilter(
-            links: links, plan: dialler.plan, isDraining: departure.isDraining,
-            isSearching: wan.isSearching, now: now)
+        let wan: Dialler.WANPolicy = centres.dialPolicy(
+            links: links, plan: dialler.plan, isRelieved: isRelieved(now),
+            isDraining: departure.isDraining, isSearching: gateway.isSearching, now: now)
         dialler.dial(
             wan, links: links, membership: membership, isRevoked: { roster.isRevoked($0) },
             now: now, &out)

@@ -40,6 +40,8 @@ package enum Input: Sendable {
     /// Another process has sent a beacon under this node's key.
     case duplicateBeaconReceived
     case dialFailed(address: Address, DialFailure)
+    /// A dial has reached a server that it was to avoid.
+    case dialAvoided(Address, NodeID)
     /// This host has gained an interface or an address.
     case networkChanged
     /// Addresses learnt by gossip are dialled only within these networks.
@@ -211,7 +213,8 @@ package enum Effect: Sendable {
     case send(LinkID, LinkMessage)
     /// The link closes after the messages that are queued on it.
     case close(LinkID, reason: CloseReason)
-    case dial(Address)
+    /// The dial makes no link if it reaches one of the avoided servers.
+    case dial(Address, avoiding: Set<NodeID>)
     case datagram(address: Address, [UInt8])
     /// The beacon goes out on every interface.
     case beacon(counter: UInt64)

@@ -52,6 +52,8 @@ package enum LinkError: Error, Hashable {
     case keyMismatch
     /// This node itself.
     case selfConnect
+    /// The dial reached a server that it was to avoid.
+    case alreadyLinked(NodeID)
     /// The peer has an older root document; it was sent the newer one, and links again by it.
     case rootIsOlder(UInt32)
     /// The peer's newer root document was taken; the node links again by it.
@@ -93,6 +95,7 @@ extension LinkError: CustomStringConvertible {
         case .certificate(let reason): "the peer's certificate was refused: \(reason)"
         case .keyMismatch: "the peer's certificate does not match its link key"
         case .selfConnect: "the address belongs to this server"
+        case .alreadyLinked: "the server at this address is already linked"
         case .rootIsOlder(let version):
             "the peer had version \(version) of the root document and was sent the newer one"
         case .rootWasTaken(let version):
@@ -134,7 +137,7 @@ extension LinkError: CustomStringConvertible {
         case .badFrame: .badFrame
         case .badPacking: .badPacking
         case .badMessage: .badMessage
-        case .unexpected: .unexpected
+        case .unexpected, .alreadyLinked: .unexpected
         }
     }
 

@@ -50,7 +50,7 @@ package struct EngineDriver {
         case .close(let link, let reason):
             host.close(link, reason: reason)
             scheduler.post(.linkDown(link, reason: reason))
-        case .dial(let address): host.dial(address)
+        case .dial(let address, let avoided): host.dial(address, avoiding: avoided)
         case .datagram(let address, let bytes): host.send(datagram: bytes, to: address)
         case .beacon(let counter): host.sendBeacon(counter: counter)
         case .ingest(let link, let ticket): requests.ingest(ticket, from: link)

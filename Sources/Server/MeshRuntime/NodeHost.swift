@@ -45,8 +45,8 @@ package protocol NodeHost {
     /// Closes a link.
     func close(_ link: LinkID, reason: CloseReason)
 
-    /// Dials a peer, and later posts `linkUp` or `dialFailed`.
-    func dial(_ address: Address)
+    /// Dials a peer, and later posts `linkUp`, `dialAvoided` or `dialFailed`.
+    func dial(_ address: Address, avoiding avoided: Set<NodeID>)
 
     /// Sends a datagram of the failure detector.
     func send(datagram: [UInt8], to address: Address)

@@ -41,6 +41,7 @@ package final class LinkPort: Sendable {
         let address: Address
         let route: Route
         let isProxied: Bool
+        let avoided: Set<NodeID>
         /// Handshake results by channel, because a route's addresses are tried in parallel.
         let results = AsyncStream.makeStream(of: (ObjectIdentifier, DialError?).self)
 
@@ -120,11 +121,13 @@ package final class LinkPort: Sendable {
     /// dial that fails.
     ///
     /// - Parameter known: the address, where its host is not a name.
-    package func dial(_ address: Address, known: SocketAddress?) async throws(DialError) {
+    package func dial(_ address: Address, known: SocketAddress?, avoiding avoided: Set<NodeID> = [])
+        async throws(DialError)
+    {
         let proxy = proxy?.applies(to: known) == true ? proxy : nil
         do throws(DialError) {
             try await routes.reach(proxy?.address ?? address) { route throws(DialError) in
-                try await self.establish(address, over: route, through: proxy)
+                try await self.establish(address, over: route, through: proxy, avoiding: avoided)
             }
         } catch {
             if case .handshake = error.stage { throw error }
@@ -138,10 +141,12 @@ package final class LinkPort: Sendable {
 
     /// - Returns: the address of the route that accepted the connection.
     private func establish(
-        _ address: Address, over route: Route, through proxy: LinkProxy?
+        _ address: Address, over route: Route, through proxy: LinkProxy?,
+        avoiding avoided: Set<NodeID>
     ) async throws(DialError) -> Address? {
         guard state.withLock({ $0.mayDial }) else { throw DialError("the server is stopping") }
-        let attempt = Attempt(address: address, route: route, isProxied: proxy != nil)
+        let attempt = Attempt(
+            address: address, route: route, isProxied: proxy != nil, avoided: avoided)
         let initializer: Dialler.Initializer = { self.prepare($0, for: attempt) }
         let channel: any Channel
         if let proxy {
@@ -173,10 +178,11 @@ package final class LinkPort: Sendable {
                 state.withLock { $0.epochs.back(attempt.peerKey, of: known) }
             } ?? 0
         return channel.eventLoop.makeCompletedFuture {
-            let machine = LinkMachine(
+            var machine = LinkMachine(
                 identity: identity, isInitiator: dialled != nil, expecting: nil,
                 ephemeral: AgreementKey(secret: secret), epochsBack: back,
                 codec: codec(on: channel.eventLoop))
+            machine.avoided = attempt?.avoided ?? []
             let handler = LinkHandler(
                 machine: machine, number: number, dialled: dialled, callbacks: tracked(),
                 limits: limits.connection, shared: shared)

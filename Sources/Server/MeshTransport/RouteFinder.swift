@@ -55,6 +55,7 @@ final class RouteFinder: Sendable {
             let connected = try await attempt(Route(addresses: answer, key: name))
             remember(answer, connected: connected, for: name)
         } catch {
+            if case .alreadyLinked = error.linkError { throw error }
             let untried = previous.filter { !answer.contains($0) }
             guard let key = untried.min(), error.linkError?.isOfRoot != true else { throw error }
             try await fallBack(
@@ -66,6 +67,7 @@ final class RouteFinder: Sendable {
         on route: Route, after failure: DialError, attempt: Attempt
     ) async throws(DialError) {
         do throws(DialError) { _ = try await attempt(route) } catch {
+            if case .alreadyLinked = error.linkError { throw error }
             throw failure.combined(withFallback: error, at: route.addresses, isCentral: isCentral)
         }
     }

@@ -103,7 +103,7 @@ extension [Effect] {
         compactMap { if case .send(let id, let message) = $0 { (id, message) } else { nil } }
     }
     var dialled: [Address] {
-        compactMap { if case .dial(let address) = $0 { address } else { nil } }
+        compactMap { if case .dial(let address, _) = $0 { address } else { nil } }
     }
     var comparisons: Int {
         count { if case .store(.compare) = $0 { true } else { false } }

@@ -198,7 +198,7 @@ final class Crowd: Sendable {
             switch effect {
             case .send(_, let message): member.connection?.send([message.encoded])
             case .close: member.connection?.close()
-            case .dial(let address):
+            case .dial(let address, _):
                 let (port, feed) = (member.port, feed)
                 Task {
                     do { try await port.dial(address, known: nil) } catch {

@@ -40,6 +40,25 @@ struct GatewayRole {
         return !(membership.hasPriorityOverGateway && uplink.mayReclaim(now: now))
     }
 
+    /// Closes the links that a relieved server leaves to its gateway.
+    ///
+    /// A central server keeps a site that its gateway does not reach, because a load balancer may
+    /// send that site here every time. The servers of a partition have addresses of their own.
+    static func closeWANLinks(
+        _ links: LinkTable, membership: Membership, isDiskFailing: Bool, _ out: inout Output
+    ) {
+        let servesSites: Bool =
+            links.own.ticket.isCentral && !membership.isPartitioned && !isDiskFailing
+        let gateway: NodeID = membership.gateway
+        func isKept(_ link: Link) -> Bool {
+            servesSites && !link.isCentral
+                && membership.member(link.node)?.vouchers.contains(gateway) == false
+        }
+        for link in links.sorted(where: { !$0.isSameSite && !isKept($0) }) {
+            out.close(link, .otherGateway)
+        }
+    }
+
     /// Gossips the state of this server's uplink, by which the site elects its gateway.
     mutating func announce(
         links: LinkTable, membership: inout Membership, plan: DialPlan, now: Instant
@@ -136,6 +155,9 @@ struct GatewayRole {
             observation.demands = expected.demands(now: now).union(
                 releases.keys.map(Demand.release))
             if observation.gateway.map(isResponsive) == false { observation.demands.insert(.route) }
+            if observation.hasOtherCentre, Self.areLinkedCentresBroken(links, membership) {
+                observation.demands.insert(.route)
+            }
             observation.isIndirect =
                 membership.isLargeSite && links.link(to: membership.gateway) == nil
         }
@@ -149,6 +171,14 @@ struct GatewayRole {
             out.emit(.note(Self.notice(of: event, names: names), nil))
         }
         membership.bypass(Set(monitor.bypassed.keys))
+    }
+
+    /// An idle site has no other demand that would make it leave a server with a failed disk.
+    private static func areLinkedCentresBroken(_ links: LinkTable, _ membership: Membership) -> Bool
+    {
+        links.unordered.filter(\.isCentral).allSatisfy {
+            membership.member($0.node)?.presence?.wan == .broken
+        }
     }
 
     private static func isResponsive(

@@ -14,6 +14,8 @@ struct Dialler {
         var isRelieved: Bool = false
         /// Whether the uplink has stalled, so that further central servers are tried.
         var isSearching: Bool = false
+        /// The central servers whose seeds are dialled in the hope of reaching another.
+        var bypassed: Set<NodeID> = []
         var isAllowed: (Member) -> Bool = { _ in true }
     }
 
@@ -44,8 +46,9 @@ struct Dialler {
         let linkedSites: Set<String> = Set(links.unordered.map(\.site))
         let hasFewLinks: Bool = links.unordered.count(where: \.isSameSite) < tuning.linksWanted
         let linked: Set<NodeID> = Set(links.unordered.map(\.node))
-        let due: [Address] = plan.due(now: now, linked: linked, atMost: limits.dialsAtOnce) {
-            node in
+        let due: [Address] = plan.due(
+            now: now, linked: linked, bypassing: wan.bypassed, atMost: limits.dialsAtOnce
+        ) { node in
             if isRevoked(node) { return .never }
             let site: String? = membership.site(of: node)
             if let site, site != home {
@@ -55,7 +58,13 @@ struct Dialler {
             }
             return membership.isNeighbour(node) || (site == nil && hasFewLinks) ? .wanted : .later
         }
-        for address in due { out.emit(.dial(address)) }
+        for address in due {
+            // A link to another site moves to a new seed, whose predecessor may soon be shut down.
+            let avoided: Set<NodeID> =
+                seeds.candidates.contains(address)
+                ? linked.filter { membership.site(of: $0) == home } : linked
+            out.emit(.dial(address, avoiding: avoided))
+        }
     }
 
     /// Dials one address now and then. A newer root document may have withdrawn this server's
@@ -68,7 +77,9 @@ struct Dialler {
         }
         guard next <= now else { return }
         nextDialWhileRevoked = now.advanced(by: entropy.jittered(tuning.revokedAsk, by: 0.2))
-        for address in plan.due(now: now, linked: [], atMost: 1) { out.emit(.dial(address)) }
+        for address in plan.due(now: now, linked: [], atMost: 1) {
+            out.emit(.dial(address, avoiding: []))
+        }
     }
 
     /// Closes one link of a large site that the overlay rings do not need. The lower node does it.
@@ -88,6 +99,23 @@ struct Dialler {
 
     mutating func networkChanged(now: Instant) { plan.hurry(now: now) }
 
+    /// Takes the inputs that concern only dialling.
+    mutating func handle(
+        _ input: Input, links: LinkTable, membership: inout Membership, now: Instant,
+        _ out: inout Output
+    ) {
+        switch input {
+        case .dialFailed(let address, let failure):
+            failed(address, with: failure, links: links, membership: &membership, now: now, &out)
+        case .dialAvoided(let address, let node):
+            plan.avoided(node, at: address, now: now)
+            guard membership.member(node)?.isCentral == true else { return }
+            confirmSeed(address, links: links, membership: membership, now: now, &out)
+        case .mayDial(let allowed): networks = allowed
+        default: break
+        }
+    }
+
     // MARK: Results of dials
 
     /// Records that a dial met an acceptable server, whether or not its link stays.
@@ -100,7 +128,7 @@ struct Dialler {
         confirmSeed(address, links: links, membership: membership, now: now, &out)
     }
 
-    mutating func failed(
+    private mutating func failed(
         _ address: Address, with failure: DialFailure, links: LinkTable,
         membership: inout Membership,
         now: Instant, _ out: inout Output
@@ -184,8 +212,6 @@ struct Dialler {
     mutating func restore(_ node: NodeID, at address: Address, now: Instant) {
         plan.tell(node, at: address, rung: .remembered, now: now)
     }
-
-    mutating func restrictGossip(to networks: [IPNetwork]) { self.networks = networks }
 
     mutating func gossiped(_ node: NodeID, at address: Address, now: Instant, _ out: inout Output) {
         guard isAllowed(gossiped: address) else { return out.count(.toldOutside) }

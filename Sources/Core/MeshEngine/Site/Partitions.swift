@@ -107,8 +107,27 @@ struct Partitions {
         }
     }
 
+    /// Decides which servers of other sites may be dialled.
+    func dialPolicy(
+        links: LinkTable, plan: DialPlan, isRelieved: Bool, isDraining: Bool, isSearching: Bool,
+        now: Instant
+    ) -> Dialler.WANPolicy {
+        var policy = Dialler.WANPolicy(isRelieved: isRelieved, isSearching: isSearching)
+        policy.isAllowed = dialFilter(
+            links: links, plan: plan, isDraining: isDraining, isSearching: isSearching, now: now)
+        guard !isRelieved, !upstream.isEmpty else { return policy }
+        let linked: [NodeID] = links.unordered.filter(\.isCentral).map(\.node)
+        if linked.isEmpty {
+            // The seed that last led to a revoked server may be the only route to the others.
+            policy.bypassed = Set(centres.keys).subtracting(map.partitions.flatMap(\.servers))
+        } else if isSearching {
+            policy.bypassed = Set(linked)
+        }
+        return policy
+    }
+
     /// Returns a test of whether partitions allow a dial to a member of another site.
-    func dialFilter(
+    private func dialFilter(
         links: LinkTable, plan: DialPlan, isDraining: Bool, isSearching: Bool, now: Instant
     ) -> (Member) -> Bool {
         let (map, home) = (map, own.ticket.site)

@@ -37,6 +37,8 @@ package struct LinkMachine: ~Copyable {
         case closed
     }
 
+    /// The servers with which a dial ends before its last message, so that they keep their link.
+    package var avoided: Set<NodeID> = []
     private let identity: LinkIdentity
     private let isInitiator: Bool
     private let expected: NodeID?
@@ -328,6 +330,7 @@ package struct LinkMachine: ~Copyable {
         }
         guard certificate.linkKey == provenKey else { throw .keyMismatch }
         guard certificate.node != identity.certificate.node else { throw .selfConnect }
+        if avoided.contains(certificate.node) { throw .alreadyLinked(certificate.node) }
         if let expected, certificate.node != expected {
             throw .certificate("a different server is at this address")
         }

@@ -113,7 +113,7 @@ extension LinkError {
         case .noCommonVersion, .rootTooLarge: .noCommonVersion
         case .certificate, .keyMismatch, .root: .certificateRefused
         case .notAPeer, .unknownEpoch, .handshake, .turnedAway: .wrongMesh
-        case .closedEarly, .rootIsOlder, .rootWasTaken: .unreachable
+        case .closedEarly, .alreadyLinked, .rootIsOlder, .rootWasTaken: .unreachable
         case .badLength, .badFrame, .badPacking, .badMessage, .unexpected: .unreachable
         }
     }

@@ -76,6 +76,10 @@ final class LinkHandler: Sendable {
     }
 
     func dialFailed(_ address: Address, _ error: DialError) {
+        if case .alreadyLinked(let node) = error.linkError {
+            engine.post(.dialAvoided(address, node))
+            return
+        }
         if let linkError = error.linkError { record(linkError) }
         let cause: DialFailure.Cause =
             if case .lookup = error.stage { .dnsFailed } else {

@@ -61,10 +61,12 @@ struct NodeNetwork: Sendable {
         ]
     }
 
-    func dial(_ address: Address) {
+    func dial(_ address: Address, avoiding avoided: Set<NodeID>) {
         Task {
             let known = HostPort.address(address.bareHost, port: Int(address.port))
-            do throws(DialError) { try await linkPort.dial(address, known: known) } catch {
+            do throws(DialError) {
+                try await linkPort.dial(address, known: known, avoiding: avoided)
+            } catch {
                 links.dialFailed(address, error)
             }
         }

@@ -26,7 +26,9 @@ struct ServerHost: NodeHost {
         network.links.close(link, reason: reason)
     }
 
-    func dial(_ address: Address) { network.dial(address) }
+    func dial(_ address: Address, avoiding avoided: Set<NodeID>) {
+        network.dial(address, avoiding: avoided)
+    }
 
     func send(datagram: [UInt8], to address: Address) { network.send(datagram, to: address) }
 

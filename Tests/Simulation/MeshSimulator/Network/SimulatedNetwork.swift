@@ -161,7 +161,7 @@ final class SimulatedNetwork {
 
     // MARK: Opening and closing links
 
-    func dial(_ address: Address, from node: SimulatedNode) {
+    func dial(_ address: Address, avoiding avoided: Set<NodeID>, from node: SimulatedNode) {
         let process: Int = node.process
         func refuse(
             after delay: Duration, _ reason: String, _ cause: DialFailure.Cause = .unreachable
@@ -177,6 +177,12 @@ final class SimulatedNetwork {
         if target === node { return refuse(after: .milliseconds(1), "own address", .ownAddress) }
         guard target.isUp, !target.isPaused else {
             return refuse(after: latency(from: node, to: target) * 2, "refused")
+        }
+        let found: NodeID = target.identity.certificate.node
+        if avoided.contains(found) {
+            return scheduler.schedule(after: latency(from: node, to: target) * 4) {
+                if node.process == process { self.deliver(.dialAvoided(address, found), node) }
+            }
         }
         let near: Endpoint = openEndpoint(at: node, dialling: address)
         let far: Endpoint = openEndpoint(at: target, dialling: nil)

@@ -28,9 +28,9 @@ struct SimulatedHost: NodeHost {
         network.close(link, at: node, reason: "\(reason)")
     }
 
-    func dial(_ address: Address) {
+    func dial(_ address: Address, avoiding avoided: Set<NodeID>) {
         log.trace(address.description.utf8)
-        network.dial(address, from: node)
+        network.dial(address, avoiding: avoided, from: node)
     }
 
     func send(datagram: [UInt8], to address: Address) {

@@ -206,7 +206,7 @@ package final class SiteSimulation {
             guard let line = server.links.removeValue(forKey: id) else { return }
             drop(line, "\(reason)")
             post(server, .linkDown(id, reason: reason))
-        case .dial(let address): dial(server, address)
+        case .dial(let address, _): dial(server, address)
         case .datagram(let address, let bytes):
             count(server, bytes.count + 42)
             guard let target = resolve(address), !isLost() else { return }
