@@ -175,6 +175,19 @@ package struct DialPlan: Sendable {
             lastHeard: now)
     }
 
+    /// A node says that it listens at a known address, which ends the back-off there.
+    package mutating func announced(_ node: NodeID, at address: Address, now: Instant) {
+        guard node != own, var target = targets[address], target.rung != .seed else { return }
+        // DHCP may have given it the address of another server.
+        target.node = node
+        target.isSelf = false
+        target.lastHeard = now
+        if let last = target.lastDial {
+            target.nextDial = min(target.nextDial, last.advanced(by: tuning.beaconPause))
+        }
+        targets[address] = target
+    }
+
     /// A node is to be dialled now, wherever it was last.
     package mutating func reach(_ node: NodeID, at address: Address, now: Instant) {
         tell(node, at: address, rung: .told, now: now)

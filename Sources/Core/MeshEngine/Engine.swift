@@ -108,7 +108,7 @@ package struct Engine {
         case .datagram(let bytes, let host): membership.receive(bytes, from: host, now: now)
         case .beaconReceived(let node, let incarnation, let address):
             receive(beacon: .init(address: address, incarnation: incarnation, at: now), of: node)
-        case .dialFailed, .dialAvoided, .mayDial:
+        case .dialFailed, .dialAvoided, .mayDial, .listening:
             dialler.handle(input, links: links, membership: &membership, now: now, &out)
         case .networkChanged: networkChanged(now)
 
@@ -219,6 +219,9 @@ package struct Engine {
             dialler.referred(by: link.node, origin: link.origin, now: now)
             Partitions.follow(referral: certificates, on: id, &out)
 
+        case .addresses(let node, let list):
+            dialler.receive(
+                list, of: node, on: link, links: links, membership: membership, now: now, &out)
         case .datagramKey(let key): membership.keyed(link.node, sends: key, receives: nil)
         case .rumours(let bytes): try membership.receive(rumours: bytes, from: link.node, now: now)
         case .report(let age, let bytes), .meteredReport(let age, let bytes):
@@ -379,7 +382,7 @@ package struct Engine {
         out.send(.datagramKey(origin.datagramKey), to: id)
         escrow.deposit(with: link, own: links.own, &out)
         membership.linked(link.node, host: origin.host, now: now)
-        if let address = origin.dialled { out.request(.saveAddress(link.node, address)) }
+        dialler.linkUp(link, &out)
         credentials.add(link, &out)
         if departure.isDeparting { out.send(.leaving(true), to: id) }
         if link.isMetered { out.send(.metered, to: id) }
@@ -546,9 +549,7 @@ package struct Engine {
         guard known.certificate.node != links.own.node else { return }
         roster.restoreEarlierTickets(of: known, &out)
         admit(known.certificate, now)
-        if let address = known.address {
-            dialler.restore(known.certificate.node, at: address, now: now)
-        }
+        dialler.restore(known.certificate.node, at: known.address, now: now)
         reportGossip.restore(known, mesh: membership.identity.mesh, now: now)
         membership.restoreDeparture(of: known, now: now)
     }

@@ -46,6 +46,8 @@ package enum Input: Sendable {
     case networkChanged
     /// Addresses learnt by gossip are dialled only within these networks.
     case mayDial([IPNetwork])
+    /// Neighbours can dial this server at these IP addresses, the preferred one first.
+    case listening(hosts: [String])
 
     // MARK: From the store, at the start or after a transaction
 

@@ -124,6 +124,20 @@ package final class BeaconPort: Sendable {
         }
     }
 
+    /// The addresses at which a listener can be dialled from this host's LANs, IPv4 first.
+    package static func lanHosts(listeningOn listener: String, among names: [String]?) -> [String] {
+        let hosts: [String] = ((try? System.enumerateDevices()) ?? []).compactMap { device in
+            guard let address = device.address, isSegment(device.name, among: names),
+                listener == ListenHost.every || listener == address.ipAddress
+                    || (listener == "::" && address.protocol == .inet6)
+            else { return nil }
+            return HostPort.host(address)
+        }
+        // A link-local address includes the name of an interface of this host.
+        return hosts.filter { !$0.contains(":") }
+            + hosts.filter { $0.contains(":") && !$0.contains("%") }
+    }
+
     /// Opens what is not open, joins what is not joined, and drops what is gone.
     package func refresh() async {
         let devices = ((try? System.enumerateDevices()) ?? []).filter { device in

@@ -26,6 +26,7 @@ struct Dialler {
     private var seeds: SeedSelection
     /// The networks that a gossiped address must be in; nil allows any.
     private var networks: [IPNetwork]?
+    private var exchange: AddressExchange = AddressExchange()
     private var beaconTrails: [LinkID: BeaconTrail] = [:]
     private var nextDialWhileRevoked: Instant?
 
@@ -112,6 +113,8 @@ struct Dialler {
             guard membership.member(node)?.isCentral == true else { return }
             confirmSeed(address, links: links, membership: membership, now: now, &out)
         case .mayDial(let allowed): networks = allowed
+        case .listening(let hosts):
+            exchange.update(hosts: hosts, port: membership.presence.port, links: links, &out)
         default: break
         }
     }
@@ -162,6 +165,11 @@ struct Dialler {
         plan.failed(address, DialFailure(.certificateRefused, reason), now: now)
     }
 
+    func linkUp(_ link: Link, _ out: inout Output) {
+        if let address = link.origin.dialled { out.request(.saveAddress(link.node, address)) }
+        exchange.announce(to: link, as: own, &out)
+    }
+
     /// Schedules the peer's recent beacon addresses.
     ///
     /// - Parameter isTicketShared: whether another server has used this server's ticket. A peer
@@ -209,13 +217,25 @@ struct Dialler {
         return isNew ? .moved : .ignored
     }
 
-    mutating func restore(_ node: NodeID, at address: Address, now: Instant) {
-        plan.tell(node, at: address, rung: .remembered, now: now)
+    mutating func restore(_ node: NodeID, at address: Address?, now: Instant) {
+        if let address { plan.tell(node, at: address, rung: .remembered, now: now) }
     }
 
     mutating func gossiped(_ node: NodeID, at address: Address, now: Instant, _ out: inout Output) {
         guard isAllowed(gossiped: address) else { return out.count(.toldOutside) }
         plan.tell(node, at: address, rung: .told, now: now)
+    }
+
+    mutating func receive(
+        _ addresses: [Address], of node: NodeID, on link: Link, links: LinkTable,
+        membership: Membership, now: Instant, _ out: inout Output
+    ) {
+        for address in exchange.receive(
+            addresses, of: node, on: link, links: links, membership: membership, &out)
+        {
+            gossiped(node, at: address, now: now, &out)
+            plan.announced(node, at: address, now: now)
+        }
     }
 
     /// Dials a member for the failure detector, or tells it that the member has no usable address.

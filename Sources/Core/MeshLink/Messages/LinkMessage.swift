@@ -88,6 +88,8 @@ package enum LinkMessage: Hashable, Sendable {
     case fence(UInt64, [UInt8])
     /// Whether the fence is on the sender's disk.
     case fenced(UInt64, Bool)
+    /// Where a server listens in the networks of its site.
+    case addresses(NodeID, [Address])
     /// A type of a later version that may be skipped.
     case unknown(UInt8)
 
@@ -99,6 +101,9 @@ package enum LinkMessage: Hashable, Sendable {
 
     /// Most certificates in a referral.
     package static let referralsMax = 8
+
+    /// Most entries of an `addresses` message.
+    package static let addressesMax: Int = 3
 
     /// The first byte of a `relay` message, which bypasses the engine.
     package static let relayTag = Tag.relay.rawValue
@@ -152,6 +157,7 @@ package enum LinkMessage: Hashable, Sendable {
         case routedRights = 86
         case fence = 90
         case fenced = 92
+        case addresses = 100
     }
 
     /// The type byte and the fields.
@@ -218,6 +224,8 @@ package enum LinkMessage: Hashable, Sendable {
                 $0.u64(number)
                 $0.u8(isStored ? 1 : 0)
             }
+        case .addresses(let node, let list):
+            Self.put(&writer, .addresses) { $0.addresses(list, of: node) }
         case .unknown(let tag): writer.u8(tag)
         }
         return writer.bytes
@@ -279,6 +287,7 @@ package enum LinkMessage: Hashable, Sendable {
             self = .meteredReport(age: try reader.u32(), try reader.take(reader.left))
         case .delivered: self = .delivered(try reader.positions(limit: Self.deliveredMax))
         case .referral: self = .referral(try reader.certificates(limit: Self.referralsMax))
+        case .addresses: self = .addresses(try reader.bytes32(), try reader.addresses())
         case .relay: self = .relay(try RelayFrame(from: &reader))
         case .holding: self = .holding(try reader.take(reader.left))
         case .noKey:
@@ -292,6 +301,12 @@ package enum LinkMessage: Hashable, Sendable {
 }
 
 extension WireWriter {
+    fileprivate mutating func addresses(_ list: [Address], of node: NodeID) {
+        append(node)
+        count(list.count)
+        for address in list { short(address.description.utf8) }
+    }
+
     fileprivate mutating func certificates(_ list: [[UInt8]]) {
         count(list.count)
         for certificate in list { medium(certificate) }
@@ -310,6 +325,18 @@ extension WireWriter {
 }
 
 extension WireReader {
+    fileprivate mutating func addresses() throws(WireError) -> [Address] {
+        var list: [Address] = []
+        for _ in 0..<(try count("addresses", limit: LinkMessage.addressesMax)) {
+            let text = String(decoding: try short(), as: UTF8.self)
+            guard let address = Address(text), address.description == text else {
+                throw .invalid("address")
+            }
+            list.append(address)
+        }
+        return list
+    }
+
     fileprivate mutating func boolean(_ name: String) throws(WireError) -> Bool {
         let byte: UInt8 = try u8()
         guard byte <= 1 else { throw .invalid(name) }

@@ -35,9 +35,12 @@ final class Discovery: Sendable {
         (self.configuration, self.counters, self.clock) = (configuration, counters, clock)
     }
 
-    /// Tells the engine in which networks it may dial the addresses that peers advertise.
+    /// Tells the engine its own addresses, and in which networks it may dial those of peers.
     func publishNetworks() {
         engine.post(.mayDial(configuration.networks + BeaconPort.attachedNetworks()))
+        let hosts: [String] = BeaconPort.lanHosts(
+            listeningOn: configuration.listenHost, among: configuration.interfaces)
+        engine.post(.listening(hosts: hosts))
     }
 
     /// - Returns: nil if discovery is off.

@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshMembership
+internal import MeshTrust
+
+/// Passes a server's LAN addresses through the centre to its neighbours.
+///
+/// The centre itself sees only the site's NAT. It stores nothing: servers that have not found each
+/// other all link with the centre, and the addresses of the later one reach the earlier one.
+struct AddressExchange {
+    private var own: [Address] = []
+
+    /// Announces this server's addresses if they have changed.
+    mutating func update(hosts: [String], port: UInt16, links: LinkTable, _ out: inout Output) {
+        let current: [Address] = hosts.compactMap { Address(host: $0, port: port) }
+        guard current != own else { return }
+        own = current
+        for link in links.sorted { announce(to: link, as: links.own, &out) }
+    }
+
+    func announce(to link: Link, as server: Certificate, _ out: inout Output) {
+        guard link.isCentral, !link.isSameSite, !server.ticket.isCentral, !own.isEmpty else {
+            return
+        }
+        out.send(.addresses(server.node, Array(own.prefix(LinkMessage.addressesMax))), to: link.id)
+    }
+
+    /// Forwards an announcement, and returns the addresses that this server should dial.
+    func receive(
+        _ addresses: [Address], of node: NodeID, on source: Link, links: LinkTable,
+        membership: Membership, _ out: inout Output
+    ) -> [Address] {
+        let isFirstHop: Bool = source.node == node
+        func forward(to isRecipient: (Link) -> Bool) {
+            for link in links.sorted(where: { isRecipient($0) && $0.node != node }) {
+                out.send(.addresses(node, addresses), to: link.id)
+            }
+        }
+        if links.own.ticket.isCentral {
+            guard isFirstHop || source.isCentral else { return [] }
+            let site: String? = membership.site(of: node)
+            forward { $0.isCentral ? isFirstHop && $0.isSameSite : $0.site == site }
+            return []
+        }
+        guard source.isCentral || source.isSameSite else { return [] }
+        // In a large site, only the server's neighbours in the overlay dial it.
+        if source.isCentral, membership.isLargeSite { forward { $0.isSameSite && !$0.isCentral } }
+        // A container bridge has the same address on every host.
+        return links.link(to: node) == nil ? addresses.filter { !own.contains($0) } : []
+    }
+}
