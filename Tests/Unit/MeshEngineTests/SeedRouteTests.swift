@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshDiscovery
+import MeshIdentity
+import MeshLink
+import MeshMembership
+import MeshTesting
+import MeshTrust
+import Testing
+
+@testable import MeshEngine
+
+@Suite struct SeedRouteTests {
+    private let mesh: TestMesh
+    private let seed: Address = "h:7374"
+
+    init() throws { mesh = try TestMesh() }
+
+    private func presence(_ server: DataDirectory.Identity, _ wan: Presence.WAN) -> [UInt8] {
+        let presence = Presence(
+            key: server.nodeKey, mesh: Bench.mesh, version: .init(incarnation: 1, counter: 1),
+            status: .alive, wan: wan, priority: 9, port: 7374)
+        return LinkMessage.gossip([.presence(presence, address: nil)]).encoded
+    }
+
+    @Test(arguments: [Presence.WAN.linked, .broken])
+    func `a site redials its seed only while the server behind it is broken`(wan: Presence.WAN) {
+        let first = mesh.identity("one", site: "hq", central: true)
+        let second = mesh.identity("two", site: "hq", central: true)
+        var bench = Bench(mesh.identity("own", key: Bench.key).certificate, seeds: [seed])
+        _ = bench.give(.known([KnownNode(second.certificate)]))
+        let (link, _) = bench.link(first.certificate, dialled: true)
+        var times: [Int] = []
+        for second in 1...120 {
+            _ = bench.give(.message(link, presence(first, wan)))
+            for case .dial(let address, let avoided) in bench.wait(1) {
+                #expect(address == seed && avoided == [first.certificate.node])
+                _ = bench.give(.dialAvoided(seed, first.certificate.node))
+                times.append(second)
+            }
+        }
+        #expect(wan == .broken ? times.count { $0 < 28 } >= 4 && times.count < 25 : times.isEmpty)
+    }
+
+    @Test func `a central server keeps a site until its gateway reaches that site`() {
+        let gateway = mesh.identity("gateway", site: "hq", central: true)
+        let shop: Certificate = mesh.identity("shop").certificate
+        var bench = Bench(
+            mesh.identity("own", site: "hq", central: true, key: Bench.key).certificate)
+        let (near, _) = bench.link(gateway.certificate, dialled: false)
+        _ = bench.give(.message(near, presence(gateway, .linked)))
+        let (far, _) = bench.link(shop, dialled: false)
+        #expect(bench.wait(0.2).closed.isEmpty)
+        let vouch = Vouch(
+            key: gateway.nodeKey, mesh: Bench.mesh, version: .init(incarnation: 1, counter: 1),
+            subject: shop.node, .there)
+        _ = bench.give(.message(near, LinkMessage.gossip([.vouch(vouch)]).encoded))
+        #expect(bench.wait(0.2).closed == [far])
+    }
+
+    @Test func `the centre passes a server's own addresses to its site and to no other`() {
+        var bench = Bench(mesh.identity("own", site: "hq", central: true).certificate)
+        let servers: [Certificate] = [
+            mesh.identity("a"), mesh.identity("b"), mesh.identity("c", site: "s2"),
+            mesh.identity("d", site: "hq", central: true),
+        ].map(\.certificate)
+        let links: [LinkID] = servers.map { bench.link($0, dialled: false).0 }
+        let message: [UInt8] = LinkMessage.addresses(servers[0].node, ["10.0.0.1:7374"]).encoded
+        let recipients: [[LinkID]] = links.map { bench.give(.message($0, message)).sent.map(\.id) }
+        #expect(recipients == [[links[1], links[3]], [], [], [links[1]]])
+    }
+
+    @Test func `a server announces its addresses and dials the allowed ones of a neighbour`() throws
+    {
+        let own: Certificate = mesh.identity("own", key: Bench.key).certificate
+        var bench = Bench(own)
+        _ = bench.give(.mayDial([try #require(IPNetwork("10.0.0.0/8"))]))
+        _ = bench.give(.listening(hosts: ["10.0.0.1"]))
+        let centre: Certificate = mesh.identity("centre", site: "hq", central: true).certificate
+        let (link, effects) = bench.link(centre, dialled: true)
+        #expect(effects.sent.map(\.message).contains(.addresses(own.node, ["10.0.0.1:7374"])))
+        let message = LinkMessage.addresses(
+            mesh.identity("b").certificate.node,
+            ["10.0.0.1:7374", "10.0.0.2:7374", "192.0.2.1:7374"])
+        _ = bench.give(.message(link, message.encoded))
+        #expect(bench.wait(3).dialled == ["10.0.0.2:7374"])
+    }
+
+    @Test func `two hundred sites behind one address link within 30 s beside a flood`() {
+        var slots = HandshakeSlots(capacity: 64, rootTransfersMax: 0)
+        var now = Instant(nanoseconds: 0)
+        var waiting: [Int: DialPlan] = [:]
+        for site in 0..<200 {
+            waiting[site] = DialPlan(
+                own: TestMesh.bytes(1, 1), seeds: [seed], tuning: DialPlan.Tuning(),
+                entropy: SeededGenerator(seed: UInt64(site)), now: now)
+        }
+        var number: UInt64 = 0
+        // Each pass is one second, which is also the time of a handshake.
+        for _ in 0..<30 {
+            repeat { number += 1 } while slots.admit(number, from: "flood") != .refused
+            var admitted: [UInt64] = []
+            for site in 0..<200 where waiting[site]?.due(now: now, linked: []) == [seed] {
+                number += 1
+                if slots.admit(number, from: "balancer") == .refused {
+                    waiting[site]?.failed(seed, DialFailure(.unreachable, "closed"), now: now)
+                } else {
+                    admitted.append(number)
+                    waiting[site] = nil
+                }
+            }
+            #expect(admitted.count <= 32)
+            for connection in admitted { slots.release(connection) }
+            now = now.advanced(by: .seconds(1))
+        }
+        #expect(waiting.isEmpty)
+    }
+}
