@@ -8,6 +8,7 @@ import subprocess
 import threading
 import unittest
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from socketserver import BaseRequestHandler
 
 import pytest
 from harness import Mesh, Sandbox, Server, eventually, free_port
@@ -53,8 +54,8 @@ class Shop(unittest.TestCase):
         self.centre, self.shop = self.mesh.join("centre"), self.mesh.join("shop", "s1", sealed=sealed)
         self.port = int(self.centre.address.split(":")[1])
 
-    def web_server(self, host, port):
-        server = self.enterContext(ThreadingHTTPServer((host, port), QuietHandler))
+    def web_server(self, host, port, handler=QuietHandler):
+        server = self.enterContext(ThreadingHTTPServer((host, port), handler))
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.addCleanup(server.shutdown)
 
@@ -143,6 +144,17 @@ class Diagnoses(Shop):
         self.shop.start("--mesh-seeds", ",".join(seeds))
         for seed in seeds:
             self.assertIn("captive portal", self.why(seed, "web_server"))
+
+    def test_a_closed_connection_explains_the_centre_after_a_restart(self):
+        self.enrol()
+        self.centre.start()
+        self.shop.start("--mesh-seeds", self.centre.address)
+        self.why("centre", "in_step")
+        self.shop.stop()
+        self.centre.stop()
+        self.web_server("127.0.0.1", self.port, BaseRequestHandler)
+        self.shop.start("--mesh-seeds", self.centre.address)
+        self.assertIn(self.centre.address, self.why("centre", "unreachable", "closed without a response"))
 
     def test_the_advice_after_too_many_secret_rotations_works(self):
         self.enrol()

@@ -11,6 +11,7 @@ from harness.network.line import CENTRE, CLONE_NEWNET, Line, Shape, libc
 
 LAN = "203.0.113"
 ROUTER = f"{LAN}.254"
+CENTRAL_LAN = "198.18.0"
 FAST = Shape(kbit=1_000_000, rtt=0.01, loss=0, congestion="cubic")
 
 
@@ -26,6 +27,11 @@ def _nft(*commands: str) -> None:
     _run(["nft", "-f", "-"], *commands)
 
 
+def _create_lan(lan: str) -> None:
+    Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
+    _ip("link add lan type bridge mcast_snooping 0", f"address add {lan}.254/24 dev lan", "link set lan up")
+
+
 class Network:
     """Hosts are named by address. The calling process, and so every client, moves to the site's router."""
 
@@ -36,24 +42,34 @@ class Network:
             self._register(CENTRE)
             _ip(f"route add {LAN}.0/24 dev wan")
         self._register(ROUTER)
-        Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
-        _ip("link add lan type bridge mcast_snooping 0", f"address add {ROUTER}/24 dev lan", "link set lan up")
+        _create_lan(LAN)
 
     def add_host(self, number: int) -> str:
         """Connect a new host to the LAN and return its address."""
-        host, port = f"{LAN}.{number}", f"port{number}"
+        return self._attach(LAN, number, ROUTER)
+
+    def add_central_lan(self, size: int) -> list[str]:
+        """Make the far end of the WAN link the router of a LAN, and return the addresses of its hosts."""
+        _ip(f"route add {CENTRAL_LAN}.0/24 dev wan")
+        with self.at(CENTRE):
+            _create_lan(CENTRAL_LAN)
+        return [self._attach(CENTRAL_LAN, number + 1, CENTRE) for number in range(size)]
+
+    def _attach(self, lan: str, number: int, router: str) -> str:
+        host, port = f"{lan}.{number}", f"port{number}"
         with self.at(ROUTER):
             libc("unshare", CLONE_NEWNET)
             self._register(host)
             _ip(
-                f"link add eth0 type veth peer name {port} netns /proc/{os.getpid()}/fd/{self._namespaces[ROUTER]}",
+                f"link add eth0 type veth peer name {port} netns /proc/{os.getpid()}/fd/{self._namespaces[router]}",
                 "link set lo up",
                 "link set eth0 addrgenmode none",
                 f"address add {host}/24 dev eth0",
                 "link set eth0 up",
-                f"route add default via {ROUTER}",
+                f"route add default via {lan}.254",
             )
-        _ip(f"link set {port} master lan up")
+        with self.at(router):
+            _ip(f"link set {port} master lan up")
         return host
 
     @contextmanager

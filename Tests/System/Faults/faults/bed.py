@@ -29,6 +29,8 @@ class Bed:
         self.sandbox = cleanup.enter_context(Sandbox(programs))
         self.mesh = Mesh(self.sandbox)
         self.seed = f"{CENTRE}:{MESH_PORT}"
+        self.entrances = [CENTRE]
+        """The IP addresses to which the seed leads."""
         self.sealed = False
         self.failures: list[str] = []
         """Broken promises other than wrong reports."""
@@ -48,7 +50,7 @@ class Bed:
 
     @property
     def edges(self) -> list[Host]:
-        return [host for host in self.hosts if host is not self.centre]
+        return [host for host in self.hosts if host.site != self.centre.site]
 
     def others(self, host: Host) -> list[Host]:
         return [other for other in self.hosts if other is not host]
@@ -63,7 +65,7 @@ class Bed:
         for host in self.hosts:
             sealed = ["--sealed"] if self.sealed and host is not self.centre else []
             host.ctl("join", self.mesh.ticket(host.name, host.site), f"--data={host.data}", *sealed)
-            if host is not self.centre:
+            if host in self.edges:
                 host.settings["MESH_MESH_SEEDS"] = self.seed
             host.start()
         self.mesh.namespace(self.centre, "orders", "log", audience="site", writers="site")
@@ -72,7 +74,8 @@ class Bed:
     def _observe(self) -> None:
         for host in self.hosts:
             host.supervise()
-        if (linked := [host for host in self.shop if host.is_connected_to(CENTRE)]) != self.gateways:
+        linked = [host for host in self.shop if any(map(host.is_connected_to, self.entrances))]
+        if linked != self.gateways:
             self.gateways, self.gateways_since = linked, time.monotonic()
         elif len(linked) == 1 and linked != self.sole_gateways[-1:] and time.monotonic() > self.gateways_since + 5:
             self.sole_gateways += linked

@@ -106,7 +106,7 @@ def disk_full(it: Scene) -> Iterator[Proof]:
         return it.host.disk.write_error() == errno.ENOSPC
 
     # SQLite reuses the space of its write-ahead log, so that is used up as well.
-    namespace = "prices" if it.host is it.bed.centre else "orders"
+    namespace = "orders" if it.host in it.bed.edges else "prices"
     for number in range(200):
         it.host.disk.fill()
         response = it.host.fetch(f"/v1/records/{namespace}/bulk-{number}", put=os.urandom(20_000).hex())

@@ -101,7 +101,7 @@ class Truth:
 
 def is_in_scope(server: str, observer: str) -> bool:
     """The centre reports on every server, and a shop on its own servers and the centre."""
-    return CENTRE in (server, observer) or site_of(server) == site_of(observer)
+    return site_of(CENTRE) in (site_of(server), site_of(observer)) or site_of(server) == site_of(observer)
 
 
 def judge(answers: Iterable[Answer], truth: Truth) -> list[Finding]:

@@ -16,6 +16,8 @@ class Target(StrEnum):
     GATEWAY = "gateway"
     NEIGHBOUR = "neighbour"
     CENTRE = "centre"
+    SECOND_CENTRE = "second-centre"
+    """A central server other than the one that the checker uses."""
     SITE = "site"
     """Both servers of the shop."""
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The table of faults. The longest row comes first, so that it runs beside the others."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
@@ -9,6 +9,7 @@ from . import content_faults as content
 from . import host_faults as host
 from . import member_faults as member
 from . import network_faults as network
+from . import route_faults as route
 from .bed import Bed
 from .judge import Harm
 from .row import Injector, Proof, Row, Scene, Target
@@ -37,6 +38,12 @@ def clock_rows(fault: str, inject: Injector) -> list[Row]:
     return [*row.at(GATEWAY, NEIGHBOUR), *replace(row, prepare=fake_clocks_with_majority).at(CENTRE)]
 
 
+def failover_rows(seed: str, prepare: Callable[[Bed], None]) -> list[Row]:
+    full = Row(f"{seed}-disk-full", Harm.BROKEN, route.disk_full, "disk", prepare).shown_as(*NO_SPACE)
+    paused = Row(f"{seed}-pause", Harm.ISOLATED, route.pause, prepare=prepare, silences=True)
+    return [*full.at(Target.SECOND_CENTRE), *paused.at(Target.SECOND_CENTRE)]
+
+
 ROWS: list[Row] = [
     *Row("forgetful-nat", Harm.MASKED, network.forgetful_nat, prepare=network.meter_behind_nat).at(SITE),
     *Row("none", Harm.NONE, nothing).at(SITE),
@@ -52,6 +59,14 @@ ROWS: list[Row] = [
     *Row("no-dns", Harm.MASKED, network.no_dns, prepare=network.use_seed_name).at(SITE),
     *Row("flapping", Harm.NONE, network.flapping).at(SITE),
     *Row("slow-link", Harm.NONE, network.slow_link).at(SITE),
+    *Row("small-mtu", Harm.NONE, route.small_mtu).at(SITE),
+    *Row("no-multicast", Harm.NONE, route.no_multicast, prepare=route.block_multicast).at(SITE),
+    *Row("no-backend", Harm.ISOLATED, route.no_backend, "^unreachable.*7374.*balancer", route.one_behind_balancer).at(
+        SITE
+    ),
+    *failover_rows("roundrobin", route.round_robin),
+    *failover_rows("leastconn", route.least_connections),
+    *failover_rows("name", route.two_addresses),
     *Row("kill", Harm.ISOLATED, host.kill, silences=True).at(*EACH),
     *Row("stop", Harm.ISOLATED, host.stop, silences=True).at(GATEWAY),
     *Row("pause", Harm.ISOLATED, host.pause, silences=True).at(*EACH),

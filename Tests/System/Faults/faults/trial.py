@@ -81,6 +81,7 @@ class Trial:
             Target.GATEWAY: gateways,
             Target.NEIGHBOUR: neighbours,
             Target.CENTRE: [self.bed.centre],
+            Target.SECOND_CENTRE: [host for host in self.bed.others(self.bed.centre) if host not in self.bed.edges],
             Target.SITE: gateways + neighbours,
         }[self.row.target]
 
