@@ -92,7 +92,7 @@ package struct Engine {
         let effects: [Effect] = out.takeEffects()
         // Keep-alive tracks every send, and the gateway every ingest, whichever part emitted it.
         for effect in effects {
-            if case .send(let id, let message) = effect { keepAlive.sent(message, on: id) }
+            keepAlive.observe(effect, sender: replicator.sender)
             if case .ingest = effect { gateway.ingestSubmitted() }
         }
         return effects
@@ -424,7 +424,7 @@ package struct Engine {
         enrolment.closed(id)
         guard let link = links.remove(id) else { return }
         witness.linkDown(id)
-        replicator.linkDown(link, links: links, &out)
+        replicator.linkDown(link, keepAlive: keepAlive, links: links, now: now, &out)
         out.emit(.note(.linkEnded(with: link.certificate, reason), id))
         keepAlive.linkDown(link, reason: reason, now: now, &out)
         dialler.linkDown(link, isTicketShared: roster.isOwnTicketShared, now: now)

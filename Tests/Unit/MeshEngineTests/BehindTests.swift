@@ -64,6 +64,54 @@ import Testing
         #expect(behind(bench) == 1)
     }
 
+    @Test func `is the sum of a round's turns, including the last, which has no reply`() throws {
+        var bench = Bench(own)
+        let (id, _) = bench.link(peer, dialled: false)
+        bench.finish(try bench.beginRound(on: id), on: id, peerLacks: 300)
+        let turn = SyncTurn([.authors(scope: 0, path: .root, isAnswer: true, [])])
+        let effects = bench.give(.message(id, LinkMessage.syncTurn(turn.encoded).encoded))
+        var last = SyncSession.Outcome()
+        last.theyLack = 20
+        _ = bench.give(.compared(id, try #require(effects.session), .outcome(last)))
+        #expect(behind(bench) == 320)
+        bench.finish(try bench.beginRound(on: id), on: id, peerLacks: 7)
+        #expect(behind(bench) == 7)
+    }
+
+    @Test func `includes what was pushed into a dead metered link, which is probed at once`() throws
+    {
+        let centre = mesh.identity("c", site: "hq", central: true).certificate
+        var bench = Bench(centre)
+        let (id, _) = bench.link(peer, dialled: false, wireVersion: 3)
+        _ = bench.give(.message(id, LinkMessage.metered.encoded))
+        bench.finish(try bench.beginRound(on: id), on: id, peerLacks: 0)
+        for _ in 0..<30 {
+            for case (_, .ping(let number)) in bench.wait(1).sent {
+                _ = bench.give(.message(id, LinkMessage.pong(number).encoded))
+            }
+        }
+        _ = bench.give(.committed([try mesh.message(centre)]))
+        let pings = bench.wait(5).sent.count { if case .ping = $0.message { true } else { false } }
+        #expect(pings == 1)
+        _ = bench.give(.linkDown(id, reason: .silence))
+        #expect(behind(bench) == 1)
+    }
+
+    @Test func `has a rate only while confirmations keep arriving`() {
+        func time(_ seconds: Int) -> Instant {
+            Instant(nanoseconds: 0).advanced(by: .seconds(seconds))
+        }
+        var rate = TransferRate()
+        rate.confirmed(5000, now: time(0))
+        rate.confirmed(400, now: time(4))
+        #expect(rate.recordsPerSecond(now: time(4)) == nil)
+        rate.confirmed(400, now: time(8))
+        #expect(rate.recordsPerSecond(now: time(11)) == 100)
+        for second in 9...60 { rate.confirmed(10, now: time(second)) }
+        #expect(rate.recordsPerSecond(now: time(60)) == 10)
+        #expect(rate.recordsPerSecond(now: time(100)) == nil)
+    }
+
     @Test func `is unknown where nothing was ever compared`() throws {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: true)

@@ -186,6 +186,20 @@ import Testing
         #expect(answer.first?.1.version.counter == 7)
     }
 
+    @Test func `count for more than a link that ended before them`() throws {
+        var bench = Bench(own)
+        let (direct, _) = bench.link(neighbour.certificate, dialled: false)
+        bench.finish(try bench.beginRound(on: direct), on: direct, peerLacks: 0)
+        _ = bench.give(.linkDown(direct, reason: .transport("closed")))
+        _ = bench.give(.committed([try mesh.message(own, in: orders)]))
+        _ = bench.give(holdings([orders: 10, menu: 3]))
+        _ = bench.wait(60)
+        #expect(standing(bench).lack?.count == 1)
+        let (relay, _) = bench.link(centre, dialled: true)
+        _ = bench.give(.message(relay, said(bytes())))
+        #expect(standing(bench).state == .away && standing(bench).lack?.count == 0)
+    }
+
     @Test func `outlive a restart of who heard them, with their age`() {
         var bench = Bench(own)
         let known = KnownNode(neighbour.certificate, report: (bytes(), .seconds(7200)))

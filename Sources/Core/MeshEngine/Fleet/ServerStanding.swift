@@ -47,10 +47,11 @@ package struct ServerStanding: Sendable {
     ///   - peer: its link; nil if it has none.
     ///   - isRevoked: whether it was taken out; one that was never let in is no member either.
     ///   - overdue: linked nodes that leave a ping unanswered.
+    ///   - undelivered: for a central server, this site's unsent records.
     package init(
         name: String, site: String, _ member: Member?, _ exchange: Exchange?, peer: PeerStatus?,
         reports: ReportBook, node: NodeID, isRevoked: Bool = false, overdue: Set<NodeID> = [],
-        now: Instant
+        undelivered: PendingRecords? = nil, now: Instant
     ) {
         self.name = name
         self.site = site
@@ -68,25 +69,33 @@ package struct ServerStanding: Sendable {
         inStateFor =
             state == .away && !wasHeard ? reportAge : since.map { max(.zero, now.since($0)) }
         let isStuck = troubles.contains { $0 == .behind || $0.stopsWrites }
+        // The centre's reports do not count the scopes of sites.
+        let isWaiting: Bool = state != .alive || undelivered?.isStalled == true
+        let least: UInt64 = isWaiting ? undelivered?.count ?? 0 : 0
+        func completed(_ reported: Lack) -> Lack {
+            reported.count < least ? Lack(count: least, age: .zero) : reported
+        }
         if peer != nil, isStuck, let reported = entry.flatMap({ Self.lack($0, now) }) {
             // It may have refused what the link counts as sent.
-            lack = reported
+            lack = completed(reported)
         } else if let peer {
-            // Its link says what goes to it now.
+            let pending: UInt64 = max(
+                peer.recordsInFlight, state == .alive ? 0 : peer.recordsUnanswered)
             lack = exchange?.behind.map {
-                let (sum, overflow) = $0.addingReportingOverflow(peer.recordsInFlight)
+                let (sum, overflow) = $0.addingReportingOverflow(pending)
                 return Lack(count: overflow ? .max : sum, age: .zero)
             }
-        } else if state == .alive || state == .suspect {
+        } else if state == .alive {
             // It gets records from others, and only itself knows which.
-            lack = isFresh ? entry.flatMap { Self.lack($0, now) } : nil
+            lack = isFresh ? entry.flatMap { Self.lack($0, now) }.map(completed) : nil
+        } else if let exchange, let count = exchange.behind, !exchange.hasEnded(before: entry?.said)
+        {
+            lack = Lack(count: count, age: .zero)
         } else {
-            // Without a comparison it is what it did not know when it spoke last.
-            lack =
-                exchange?.behind.map { Lack(count: $0, age: .zero) }
-                ?? reports.lack(of: node, inSite: site).map { [reportAge] in
-                    Lack(count: $0, age: reportAge ?? .zero)
-                }
+            // Its last report also covers what it received through other servers.
+            lack = reports.lack(of: node, inSite: site).map { [reportAge] in
+                completed(Lack(count: $0, age: reportAge ?? .zero))
+            }
         }
     }
 

@@ -61,7 +61,16 @@ struct KeepAlive {
         states[id]?.liveness.progressed(now: now)
     }
 
-    mutating func sent(_ message: LinkMessage, on id: LinkID) { states[id]?.liveness.sent(message) }
+    mutating func observe(_ effect: Effect, sender: CommitSender) {
+        guard case .send(let id, let message) = effect else { return }
+        states[id]?.liveness.sent(message)
+        if case .commits = message { states[id]?.liveness.recordsSent = sender.recordsSent(id) }
+    }
+
+    /// The records that were sent to a peer since it stopped responding; zero if it responds.
+    func recordsLost(on id: LinkID, now: Instant) -> UInt64 {
+        isOverdue(id, now: now) ? self[id]?.recordsUnanswered ?? 0 : 0
+    }
 
     mutating func receive(
         pong number: UInt64, on link: Link, membership: inout Membership, now: Instant,

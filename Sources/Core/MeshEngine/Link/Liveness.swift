@@ -5,6 +5,12 @@ internal import MeshLink
 
 /// Whether the other end of a link still answers, how fast, and what its clock shows.
 struct Liveness {
+    /// How long a metered peer may be silent before records for it are followed by a ping.
+    private static let unconfirmedSilence: Duration = .seconds(10)
+
+    /// The user records that the link has carried to the peer.
+    var recordsSent: UInt64 = 0
+    private var recordsSentWhenHeard: UInt64 = 0
     /// When anything came last.
     private(set) var lastHeard: Instant
     /// When a whole message came last.
@@ -29,6 +35,8 @@ struct Liveness {
     /// The lowest recent round trip, so that one delayed pong is not taken for the path's delay.
     var roundTrip: Duration? { samples.min() }
 
+    var recordsUnanswered: UInt64 { recordsSent &- recordsSentWhenHeard }
+
     init(estimate: Duration = .zero, now: Instant) {
         self.estimate = estimate
         lastMessage = now
@@ -46,6 +54,7 @@ struct Liveness {
     mutating func progressed(now: Instant) {
         if !hasSent { keepAlive?.survived(idle: now.since(lastHeard)) }
         (lastHeard, hasSent) = (now, false)
+        recordsSentWhenHeard = recordsSent
     }
 
     /// A message went to the peer. A ping ends a silence, and the answer to one begins it.
@@ -98,7 +107,14 @@ struct Liveness {
 
     /// Whether a ping or an end of the link is due.
     func isDue(isNear: Bool, _ tuning: EngineTuning, now: Instant) -> Bool {
-        nextPing <= now || verdict(isNear: isNear, tuning, now: now) != nil
+        nextPing <= now || needsConfirmation(now: now)
+            || verdict(isNear: isNear, tuning, now: now) != nil
+    }
+
+    /// The end that asked for metering needs no such ping, because the centre confirms its records.
+    private func needsConfirmation(now: Instant) -> Bool {
+        isMetered && keepAlive == nil && recordsUnanswered > 0
+            && now.since(lastHeard) >= Self.unconfirmedSilence
     }
 
     /// The number of a ping that is due now; nil if none is.
@@ -108,9 +124,10 @@ struct Liveness {
     mutating func ping(
         isNear: Bool, _ tuning: EngineTuning, _ entropy: inout SeededGenerator, now: Instant
     ) -> UInt64? {
-        guard nextPing <= now else { return nil }
+        guard nextPing <= now || needsConfirmation(now: now) else { return nil }
         // What is unanswered on a link is not lost: to ask again would only forget since when.
         if let unanswered, lastHeard < unanswered.at { return nil }
+        if needsConfirmation(now: now) { hurry(now: now) }
         let pause = pause(isNear: isNear, tuning, &entropy)
         // The first sample competes with the catch-up after an outage, so a second follows soon.
         if let lastPing, isNear || samples.count != 1, now.since(lastMessage) < pause,

@@ -19,6 +19,9 @@ package struct Exchange: Sendable, Equatable {
     private var mark: ScopeTotals.Mark?
     /// Records of earlier absences, of which no comparison has told yet.
     private var before: UInt64 = 0
+    private var endedAt: Instant?
+    /// Whether a turn of the current round has replaced the count of earlier rounds.
+    private var isRoundCounted: Bool = false
     /// Its program's version.
     package internal(set) var version: String
 
@@ -34,10 +37,14 @@ package struct Exchange: Sendable, Equatable {
         before = 0
     }
 
-    /// A comparison showed what the other lacks.
+    mutating func beginRound() { isRoundCounted = false }
+
+    /// Adds what one turn has found missing. The turns of a round compare different logs.
     mutating func compared(lacks count: UInt64) {
-        lacked = count
+        if !isRoundCounted { lacked = 0 }
+        isRoundCounted = true
         before = 0
+        missed(count)
     }
 
     /// Some of what it lacked was sent.
@@ -56,7 +63,16 @@ package struct Exchange: Sendable, Equatable {
     }
 
     /// Its last link has ended: what becomes known from here on it lacks.
-    mutating func ended(at totals: ScopeTotals) { mark = totals.mark(for: certificate) }
+    mutating func ended(at totals: ScopeTotals, unconfirmed: UInt64, now: Instant) {
+        mark = totals.mark(for: certificate)
+        endedAt = now
+        if lacked != nil { missed(unconfirmed) }
+    }
+
+    func hasEnded(before time: Instant?) -> Bool {
+        guard let endedAt, let time else { return false }
+        return endedAt < time
+    }
 
     /// The same with `since` as of now.
     func counted(by totals: ScopeTotals) -> Exchange {
@@ -144,8 +160,10 @@ package struct PeerStatus: Sendable {
     package let clockOffset: Duration?
     /// What comparisons showed, on this link and earlier ones.
     package let exchange: Exchange
-    /// Records that were sent on this link.
-    package let recordsSent: UInt64
+    /// How fast it stores the current backlog.
+    package let transferRate: TransferRate
+    /// User records that were sent since it was last heard.
+    package let recordsUnanswered: UInt64
     /// Records that are on their way to it.
     package let recordsInFlight: UInt64
     /// Whether a comparison or a stream is going on.
@@ -159,7 +177,8 @@ extension PeerStatus {
             wireVersion: link.peer.wireVersion, origin: link.origin, since: link.since,
             roundTrip: liveness?.roundTrip, clockOffset: liveness?.clockOffset,
             exchange: replicator.progress[link.node] ?? Exchange(link.peer),
-            recordsSent: replicator.sender.recordsSent(link.id),
+            transferRate: replicator.sender.transferRate(link.id),
+            recordsUnanswered: liveness?.recordsUnanswered ?? 0,
             recordsInFlight: replicator.sender.recordsInFlight(link.id),
             isSyncing: replicator.isSyncing(link.id))
     }

@@ -21,7 +21,11 @@ struct PeerProgress {
         exchanges[peer.certificate.node]?.began(at: totals)
     }
 
-    mutating func linkDown(_ node: NodeID) { exchanges[node]?.ended(at: totals) }
+    mutating func linkDown(_ node: NodeID, unconfirmed: UInt64, now: Instant) {
+        exchanges[node]?.ended(at: totals, unconfirmed: unconfirmed, now: now)
+    }
+
+    mutating func beginRound(with node: NodeID) { exchanges[node]?.beginRound() }
 
     /// Counts records that are new here, and that every unlinked peer therefore lacks.
     mutating func count(_ message: CommitsMessage, _ out: inout Output) {

@@ -54,9 +54,13 @@ struct Replicator {
         divideWindow(among: links, newLink: link.id, &out)
     }
 
-    mutating func linkDown(_ link: Link, links: LinkTable, _ out: inout Output) {
+    mutating func linkDown(
+        _ link: Link, keepAlive: KeepAlive, links: LinkTable, now: Instant, _ out: inout Output
+    ) {
         losers.linkDown(link)
-        progress.linkDown(link.node)
+        let lost: UInt64 = keepAlive.recordsLost(on: link.id, now: now)
+        progress.linkDown(
+            link.node, unconfirmed: max(lost, sender.recordsInFlight(link.id)), now: now)
         divideWindow(among: links, newLink: nil, &out)
     }
 
@@ -254,6 +258,7 @@ struct Replicator {
         _ out: inout Output
     ) {
         let skipped: Set<LogName> = receiver.waits.held(now: now).union(storeBackOff.logs)
+        progress.beginRound(with: link.node)
         antiEntropy.begin(
             on: link, answering: turn, skipping: skipped, links: links, now: now, &out)
     }

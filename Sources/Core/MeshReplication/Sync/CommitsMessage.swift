@@ -42,7 +42,12 @@ package struct CommitsMessage: Hashable, Sendable {
     package var recordCount: UInt64 { commits.reduce(0) { $0 + UInt64($1.records.count) } }
 
     /// The records that count towards how far a peer is behind: none of a system scope.
-    package var userRecordCount: UInt64 { scope.isOfMesh ? 0 : recordCount }
+    ///
+    /// Lag is a difference of frontiers, so the superseded records that a run omits count too.
+    package var userRecordCount: UInt64 {
+        // Bounded: the lesser is subtracted.
+        scope.isOfMesh ? 0 : max(recordCount, through - min(after, through))
+    }
 
     /// Which records of its only commit are in it, by their offsets.
     package var presentOffsets: Set<Int> { Set(commits.first?.proof.presentOffsets ?? []) }

@@ -138,9 +138,7 @@ public struct FleetService: Sendable {
 
     /// Diagnoses a server, a scope, a namespace or a dialled address.
     package func why(_ subject: String) async throws -> WhyView {
-        try await WhyService(
-            store: store, engine: surveyor.fleet.engine, survey: try await HealthSurvey(surveyor)
-        ).why(subject)
+        try WhyService(store: store, survey: try await HealthSurvey(surveyor)).why(subject)
     }
 
     /// Looks up a server by `NAME`, `SITE/NAME` or at least 8 digits of its identity.

@@ -115,7 +115,9 @@ struct FleetSurvey {
             name: ticket.node, site: ticket.site, member, exchange, peer: link,
             reports: snapshot.reports, node: id,
             isRevoked: store.revocations.isRevoked(certificate),
-            overdue: snapshot.overdue, now: now)
+            overdue: snapshot.overdue,
+            undelivered: ticket.isCentral && ticket.serves(site: store.site) ? unsent : nil,
+            now: now)
         var facts = ServerFacts(id: id, standing: standing)
         facts.isCentral = ticket.isCentral
         facts.isOfOtherPartition = ticket.isCentral && !ticket.serves(site: store.site)

@@ -12,17 +12,16 @@ internal import MeshTrust
 /// Finds out what the subject of `why` names, and diagnoses it.
 struct WhyService {
     let store: Store
-    let engine: EngineHandle
     let survey: HealthSurvey
 
     private var diagnosis: Diagnosis { Diagnosis(survey.assessment) }
 
-    func why(_ subject: String) async throws -> WhyView {
+    func why(_ subject: String) throws -> WhyView {
         if subject.contains("@") {
             let scope: Scope = try FleetService.scope(subject)
             return WhyView(scope.description, try cause(in: scope))
         }
-        if let server = try server(named: subject) { return try await why(server) }
+        if let server = try server(named: subject) { return try why(server) }
         if let address = survey.fleet.addresses.first(where: { $0.address == subject }) {
             return WhyView(subject, diagnosis.address(address), addresses: [AddressView(address)])
         }
@@ -64,12 +63,13 @@ struct WhyService {
             hasPolicy: try store.policies.current(of: scope.namespace) != nil)
     }
 
-    private func why(_ server: FleetSurvey.Server) async throws -> WhyView {
+    private func why(_ server: FleetSurvey.Server) throws -> WhyView {
         var facts = server.facts
         facts.revocationReason = survey.stored.revocationReason(of: server.certificate)
         var cause = try diagnosis.ownFault ?? diagnosis.server(facts, sharesRecords: shares(server))
         if cause.code == .behind, cause.subject == facts.name, let link = server.link {
-            cause.parameters[.rate] = .count(try await recordsSentInASecond(over: link))
+            let rate: UInt64? = link.transferRate.recordsPerSecond(now: survey.fleet.snapshot.at)
+            cause.parameters[.rate] = rate.map { .count($0) }
         }
         let tried = survey.fleet.addresses.filter { $0.node == facts.id && !facts.isLinked }
         return WhyView(facts.standing.name, cause, addresses: tried.map { AddressView($0) })
@@ -79,12 +79,5 @@ struct WhyService {
     private func shares(_ server: FleetSurvey.Server) throws -> Bool {
         let scopes = try store.scopes().filter { $0 != NamespacePolicy.scope }
         return scopes.isEmpty || scopes.contains { server.certificate.allows(.read, $0) }
-    }
-
-    private func recordsSentInASecond(over link: PeerStatus) async throws -> UInt64 {
-        try await Task.sleep(for: .seconds(1))
-        let later = await engine.snapshot().peers.first { $0.certificate == link.certificate }
-        let sent = later?.recordsSent ?? 0
-        return sent - min(sent, link.recordsSent)
     }
 }

@@ -157,7 +157,8 @@ import Testing
         var replicator = Replicator(limits: EngineLimits(), tuning: f.tuning)
         for link in f.links.sorted { replicator.add(link, links: f.links, now: f.now, &f.out) }
         _ = f.links.remove(absent.id)
-        replicator.linkDown(absent, links: f.links, &f.out)
+        let keepAlive = KeepAlive(limits: EngineLimits(), tuning: EngineTuning())
+        replicator.linkDown(absent, keepAlive: keepAlive, links: f.links, now: f.now, &f.out)
         let message = try f.mesh.message(f.own)
         replicator.committed(message, links: f.links, isLargeSite: false, &f.out)
         #expect(f.effects().sent.map(\.id) == [neighbour.id])

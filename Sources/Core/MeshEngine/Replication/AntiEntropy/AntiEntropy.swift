@@ -180,9 +180,11 @@ struct AntiEntropy {
             states[id]?.coverage.restart()
         } else if outcome.isInStep {
             if states[id]?.coverage.add(of: outcome.windows) == true { return .inSync }
-        } else if !outcome.reply.parts.isEmpty {
-            states[id]?.coverage.restart()
-            if outcome.theyLack > 0 { return .peerLacks(records: outcome.theyLack) }
+        } else {
+            if !outcome.reply.parts.isEmpty { states[id]?.coverage.restart() }
+            if outcome.theyLack > 0 || outcome.weLack > 0 {
+                return .peerLacks(records: outcome.theyLack)
+            }
         }
         return .undecided
     }

@@ -34,6 +34,7 @@ struct CommitSender {
         /// How far the logs of groups that this site has left were queued.
         var withdrawn: [LogName: UInt64] = [:]
         var recordsSent: UInt64 = 0
+        var rate: TransferRate = TransferRate()
 
         /// On a multiplexed link, a scope with little in flight may use the reserve, so that
         /// another scope's backlog does not block it.
@@ -134,6 +135,8 @@ struct CommitSender {
 
     func recordsSent(_ id: LinkID) -> UInt64 { states[id]?.recordsSent ?? 0 }
 
+    func transferRate(_ id: LinkID) -> TransferRate { states[id]?.rate ?? TransferRate() }
+
     func recordsInFlight(_ id: LinkID) -> UInt64 { states[id]?.window.recordsInFlight ?? 0 }
 
     mutating func add(_ link: Link) {
@@ -161,7 +164,14 @@ struct CommitSender {
     }
 
     mutating func receive(credit: Int, on id: LinkID, now: Instant) {
+        let before: UInt64 = recordsInFlight(id)
         states[id]?.window.credit(credit)
+        let after: UInt64 = recordsInFlight(id)
+        if after == 0, isDrained(id) {
+            states[id]?.rate = TransferRate()
+        } else {
+            states[id]?.rate.confirmed(before - min(before, after), now: now)
+        }
         states[id]?.pacer.credited(credit, now: now)
     }
 
@@ -197,7 +207,7 @@ struct CommitSender {
         if state.isMultiplexed {
             state.load.add(byteCount, to: message.scope, inFlight: state.window.inFlight)
         }
-        state.recordsSent += message.recordCount
+        state.recordsSent &+= message.userRecordCount
     }
 
     /// Streams beyond the limit are dropped. A later anti-entropy round finds them again.
