@@ -1,5 +1,5 @@
-# Settings of this server. All lines are comments: what they show is what holds without them.
-# 'meshd --check' says what is wrong here. 'systemctl reload holdfast' takes it up. 'man meshd' has the rest.
+# Settings of this server. Uncomment a line and its heading to change a default.
+# 'meshd --check' validates this file, 'systemctl reload holdfast' applies it, and 'man meshd' lists every setting.
 
 #mesh:
 #  listen: 0.0.0.0:7374          # links of other servers; open it between sites and the centre
@@ -16,8 +16,8 @@
 #  tls: {certificate: /etc/mesh/site.crt, key: /etc/mesh/site.key}
 
 #content:
-#  rate: 0                       # KiB a second from other sites; 0 for any
-#  hours: 22:00-06:00            # only then; always without this line
+#  rate: 0                       # KiB/s from other sites; 0 is unlimited
+#  hours: 22:00-06:00            # when to download; default: at any time
 
 #log:
 #  level: info

@@ -297,7 +297,7 @@ package enum Notice: Sendable, CustomStringConvertible {
         case .fork:
             "Detected a fork: a server signed two commits with the same sequence number, so a copy of it is or was running"
         case .member(let node, let name, let state):
-            "\(name ?? "\(node.description.prefix(8))") is \(state.rawValue)"
+            "\(name ?? "\(node.description.prefix(8))") \(state == .left ? "has" : "is") \(state.rawValue)"
         case .revoked(let reason): "This server was revoked: \(reason)"
         case .ticketUsedTwice(let double): double.description
         case .keepAliveShortened(let interval):

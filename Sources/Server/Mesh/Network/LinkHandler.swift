@@ -107,6 +107,7 @@ final class LinkHandler: Sendable {
             .linkUp, "Link up",
             metadata: [
                 "link.id": "\(link.number)", "peer.name": "\(peer.certificate.ticket.node)",
+                "peer.site": "\(peer.certificate.ticket.site)",
                 "peer.address": "\(origin.remote)", "link.wire": "\(peer.wireVersion)",
             ])
         engine.post(.linkUp(link, peer, origin))
