@@ -14,7 +14,8 @@ POISON = "\x1b[2J\x1b]0;owned\x07\u202etxt\u200b\x9b31m"
 def at_terminal(*words):
     """Runs meshctl with a terminal as its output: the code, and all that reached it."""
     master, slave = pty.openpty()
-    process = subprocess.Popen([BIN / "meshctl", *map(str, words)], stdout=slave, stderr=slave, stdin=slave)
+    process = subprocess.Popen([BIN / "meshctl", *map(str, words)], stdout=slave, stderr=slave, stdin=slave,
+                               env={**os.environ, "NO_COLOR": "1"})
     os.close(slave)
     seen = b""
     while True:

@@ -33,7 +33,8 @@ struct ContentList: AsyncParsableCommand {
                 let schedule = ChannelSchedule(channel.channel, in: view)
                 rows += channel.releases.reversed().map { Self.row($0, of: channel, schedule) }
             }
-            Console.table(Self.header, rows, noHeaders: look.output.noHeaders)
+            look.output.table(
+                Self.header, rows, optional: ["FILES", "AUDIENCE", "STORED", "SIZE", "CREATED"])
         } verdict: { _ in
             .success
         }
@@ -137,9 +138,11 @@ struct ContentStatus: AsyncParsableCommand {
             }
             notes += Self.obstacles(in: channel)
         }
-        Console.table(Self.header, rows, noHeaders: look.output.noHeaders)
+        look.output.table(Self.header, rows, optional: ["REPORTED", "RATE", "TARGET", "ETA"])
         // Without headers the reader is a program, which expects only rows and warnings.
-        for note in notes where !look.output.noHeaders || note.hasPrefix("!") { Console.line(note) }
+        for note in notes where !look.output.noHeaders || note.hasPrefix("!") {
+            Console.paragraph(note)
+        }
     }
 
     private static func row(

@@ -113,9 +113,8 @@ struct Approve: AsyncParsableCommand {
                     line.sameTicket > 0 ? "copied" : "-",
                 ]
             }
-            Console.table(
-                ["SERVER", "ROLE", "CALLS FROM", "LAST", "TICKET"], rows,
-                noHeaders: output.noHeaders)
+            output.table(
+                ["SERVER", "ROLE", "CALLS FROM", "LAST", "TICKET"], rows)
         }
     }
 }

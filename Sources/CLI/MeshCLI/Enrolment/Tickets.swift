@@ -87,8 +87,8 @@ struct TicketCommand: AsyncParsableCommand {
                         tickets.state(of: one).text,
                     ]
                 }
-                Console.table(
-                    ["TICKET", "SERVER", "MADE", "STATE"], rows, noHeaders: output.noHeaders)
+                output.table(
+                    ["TICKET", "SERVER", "MADE", "STATE"], rows)
             }
         }
     }

@@ -27,8 +27,9 @@ extension BridgeCommand {
                 case .name:
                     for status in site where status.secondary != true { Console.line(status.name) }
                 case .table, .wide:
-                    Console.table(
-                        ConnectorRow.header, all.map(\.cells), noHeaders: output.noHeaders)
+                    output.table(
+                        ConnectorRow.header, all.map(\.cells),
+                        optional: ["DIRECTION", "TYPE", "UPDATED", "LAG-TIME"])
                     for note in all.flatMap(\.notes) { Console.complain(note) }
                 }
                 return all.allSatisfy(\.problems.isEmpty) ? .success : ExitCode(2)

@@ -28,10 +28,9 @@ extension BridgeCommand {
                 case .ndjson: for letter in letters { try Console.json(letter) }
                 case .name: for letter in letters { Console.line(letter.id) }
                 case .table, .wide:
-                    Console.table(
+                    output.table(
                         ["ID", "FAILED", "SUBJECT", "REASON"],
-                        letters.map { [$0.id, Console.date($0.failedMs), $0.subject, $0.reason] },
-                        noHeaders: output.noHeaders)
+                        letters.map { [$0.id, Console.date($0.failedMs), $0.subject, $0.reason] })
                 }
                 return .success
             }

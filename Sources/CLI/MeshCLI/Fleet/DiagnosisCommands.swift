@@ -45,12 +45,13 @@ struct Why: AsyncParsableCommand {
         case .json, .ndjson: try Console.json(view)
         case .name: Console.line(view.code.rawValue)
         case .table, .wide:
-            Console.line("\(view.code): \(view.detail)")
+            let verdict: String = Console.isTerminal && view.isFine ? "In sync" : view.code.rawValue
+            Console.paragraph("\(verdict): \(view.detail)")
             for address in view.addresses {
                 let end = address.error.map { "failed \(address.failures) times: \($0)" }
-                Console.line("  \(address.rung) \(address.address)  \(end ?? "ok")")
+                Console.paragraph("  \(address.rung) \(address.address)  \(end ?? "ok")")
             }
-            if let next = view.next { Console.line("next: \(next)") }
+            if let next = view.next { Console.paragraph("next: \(next)") }
         }
         return view.isFine ? .success : ExitCode(view.code == .behind ? 2 : 3)
     }
@@ -97,10 +98,9 @@ struct Discovery: AsyncParsableCommand {
                 Console.age(one.heardSeconds),
             ]
         }
-        Console.table(
+        output.table(
             ["INTERFACE", "ADDRESS", "SENT", "LOOPED-BACK", "RECEIVED", "LAST-RECEIVED"],
-            interfaces,
-            noHeaders: output.noHeaders)
+            interfaces)
         if !view.addresses.isEmpty {
             Console.line()
             let rows = view.addresses.map { one in
@@ -110,11 +110,11 @@ struct Discovery: AsyncParsableCommand {
                     one.error ?? "-",
                 ]
             }
-            Console.table(
+            output.table(
                 ["SOURCE", "ADDRESS", "NODE", "ATTEMPTS", "FAILURES", "ERROR"], rows,
-                noHeaders: output.noHeaders)
+                optional: ["ATTEMPTS"])
         }
-        for cause in view.causes { Console.line("! \(cause)") }
+        Console.problems(view.causes, issues: view.issues)
     }
 }
 

@@ -11,13 +11,13 @@ struct Sites: AsyncParsableCommand {
             With SITE, shows that site's servers and their problems. Run it at the centre: a site \
             knows only about itself and the centre. Exits with 2 if a site is not healthy.
 
-            States:
-              dark      no server is reachable
-              partly    some servers are unreachable
-              troubled  a server or a connector has a fault
-              behind    records or a release are stuck on their way
-              unknown   a server has sent no recent report
-              well      healthy
+            States, with their names in a pipe and in JSON:
+              Offline      dark      no server is reachable
+              Server down  partly    some servers are unreachable
+              Fault        troubled  a server or a connector has a fault
+              Behind       behind    records or a release are stuck on their way
+              Unknown      unknown   a server has sent no recent report
+              Healthy      well      nothing is wrong
 
             BEHIND counts the records that the site lacks. UNSENT counts the site's records that have \
             not reached the centre, as last reported, with the age of the oldest.
@@ -58,7 +58,9 @@ struct Sites: AsyncParsableCommand {
 
     private func show(_ view: SitesView) {
         let shown = view.sites.filter { all || !$0.isWell }
-        if !shown.isEmpty {
+        if !shown.isEmpty, Console.isTerminal {
+            showOnTerminal(shown)
+        } else if !shown.isEmpty {
             let rows = shown.map { site in
                 [
                     site.site, site.state.rawValue, Console.age(site.stateSeconds),
@@ -69,20 +71,37 @@ struct Sites: AsyncParsableCommand {
                     site.trouble.first?.line ?? "",
                 ]
             }
-            Console.table(
+            output.table(
                 ["SITE", "STATE", "SINCE", "SERVERS-UP", "BEHIND", "UNSENT", "VERSION", "PROBLEM"],
-                rows,
-                noHeaders: output.noHeaders)
+                rows)
         }
         let well = view.sites.count(where: \.isWell)
         if !all { Console.line(Console.healthy(sites: well)) }
-        for gap in view.missing ?? [] { Console.line("! some sites are not shown: \(gap.message)") }
+        let trouble: [SiteView.Trouble] = Console.isTerminal ? shown.flatMap(\.trouble) : []
+        let gaps: [String] = (view.missing ?? []).map { "some sites are not shown: \($0.message)" }
+        Console.problems(trouble.map(\.line) + gaps, issues: trouble.compactMap(\.issue))
+    }
+
+    private func showOnTerminal(_ sites: [SiteView]) {
+        let rows: [[String]] = sites.map { site in
+            let responds: Bool = site.alive == site.servers
+            return [
+                site.site, HealthLabel.of(site).text, "\(site.alive)/\(site.servers)",
+                Console.lag(site.behind, age: site.behindSeconds, responds: responds),
+                site.alive == 0 && site.unsent ?? 0 == 0
+                    ? "?" : Console.unsent(site.unsent, site.unsentSeconds),
+                site.versions.isEmpty ? "-" : site.versions.joined(separator: ","),
+            ]
+        }
+        output.table(
+            ["SITE", "HEALTH", "SERVERS-UP", "BEHIND", "UNSENT", "VERSION"], rows,
+            optional: ["VERSION"], health: sites.map { HealthLabel.of($0).style })
     }
 
     private func show(_ site: SiteView, _ client: NodeClient) async throws -> ExitCode {
         let peers = try await client.peers(site: site.site).peers
-        Peers.table(peers, output)
-        for one in site.trouble { Console.line("! \(one.line)") }
+        PeerTable(peers: peers, output: output)
+            .show(problems: site.trouble.map(\.line), issues: site.trouble.compactMap(\.issue))
         return site.isWell ? .success : ExitCode(2)
     }
 }
@@ -93,7 +112,7 @@ struct Check: AsyncParsableCommand {
         commandName: "check", abstract: "Print a one-line health check for Nagios, Icinga or cron.",
         discussion: """
             Exits with 0 (OK), 1 (WARNING), 2 (CRITICAL) or 3 (UNKNOWN). A server that is not ready \
-            and a site that is offline are critical. Performance data follows the | character.
+            and a site that is offline are critical. In a pipe, performance data follows the | character.
 
             Examples:
               meshctl check
@@ -118,7 +137,7 @@ struct Check: AsyncParsableCommand {
             guard let failure = Failure(of: error) else { throw error }
             (verdict, text) = (failure.code == 69 ? .critical : .unknown, failure.message)
         }
-        Console.line("\("\(verdict)".uppercased()) - \(text)")
+        Console.paragraph("\("\(verdict)".uppercased()) - \(text)")
         throw ExitCode(verdict.rawValue)
     }
 
@@ -132,15 +151,21 @@ struct Check: AsyncParsableCommand {
         if let excerpt = try await client.unreadiness() {
             // The client truncates a long reason, which the status may have in full.
             let reason: String = status.trouble.first { $0.hasPrefix(excerpt) } ?? excerpt
-            return (.critical, "\(status.site)/\(status.node): \(reason) | \(figures)")
+            return (
+                .critical, "\(status.site)/\(status.node): \(reason)\(performanceData(figures))"
+            )
         }
         guard let first = status.trouble.first else {
-            return (.ok, "\(status.site)/\(status.node) is healthy | \(figures)")
+            return (.ok, "\(status.site)/\(status.node) is healthy\(performanceData(figures))")
         }
         let more = status.trouble.count > 1 ? " (and \(status.trouble.count - 1) more)" : ""
         let name = "\(status.site)/\(status.node)"
         let prefix = first.hasPrefix(name + " ") ? "" : name + ": "
-        return (.warning, "\(prefix)\(first)\(more) | \(figures)")
+        return (.warning, "\(prefix)\(first)\(more)\(performanceData(figures))")
+    }
+
+    private func performanceData(_ figures: String) -> String {
+        Console.isTerminal ? "" : " | \(figures)"
     }
 
     private func wholeSeconds(_ seconds: Double?) -> Int {
@@ -155,12 +180,14 @@ struct Check: AsyncParsableCommand {
         let figures = "sites=\(sites.count) ill=\(ill.count) dark=\(dark)"
         if let gaps = view.missing {
             let reasons = gaps.map(\.message).joined(separator: "; ")
-            return (.critical, "some sites were not checked: \(reasons) | \(figures)")
+            return (.critical, "some sites were not checked: \(reasons)\(performanceData(figures))")
         }
-        if ill.isEmpty { return (.ok, "\(Console.healthy(sites: sites.count)) | \(figures)") }
+        if ill.isEmpty {
+            return (.ok, "\(Console.healthy(sites: sites.count))\(performanceData(figures))")
+        }
         let named = ill.prefix(5).map(\.summary).joined(separator: ", ")
         let more = ill.count > 5 ? " and \(ill.count - 5) more" : ""
-        return (dark > 0 ? .critical : .warning, "\(named)\(more) | \(figures)")
+        return (dark > 0 ? .critical : .warning, "\(named)\(more)\(performanceData(figures))")
     }
 }
 
@@ -169,6 +196,9 @@ extension SiteView {
 
     fileprivate var summary: String {
         let first = trouble.first
+        if Console.isTerminal {
+            return "\(site): \(HealthLabel.of(self).text)" + (first.map { " (\($0.detail))" } ?? "")
+        }
         return switch state {
         case .dark where first?.code == "away": "\(site) dark (offline)"
         case .partly:
@@ -193,6 +223,14 @@ extension Console {
     static func unsent(_ count: UInt64?, _ seconds: Double?) -> String {
         guard let count else { return "-" }
         return count == 0 ? "0" : "\(count) (\(age(seconds)) old)"
+    }
+
+    /// `behind` for a terminal. A count that may have changed unseen is marked with `~`.
+    static func lag(_ count: UInt64?, age seconds: Double?, responds: Bool) -> String {
+        guard let count else { return "?" }
+        let isOld: Bool = seconds ?? 0 > 90
+        let isEstimate: Bool = !responds || isOld || (count > 0 && seconds ?? 0 >= 1)
+        return isEstimate ? "~\(count)" : "\(count)"
     }
 
     /// How many records a server lacks, with the age of that knowledge where it has one.

@@ -9,11 +9,15 @@ struct Peers: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "peers", abstract: "List the servers of the mesh and their replication state.",
         discussion: """
-            BEHIND counts the records that a server lacks and this one has. For a server that is not \
-            linked, the figure comes from its last report and shows that report's age; ? means \
-            unknown. UNSENT counts the records of its site that have not reached the centre, with the \
-            age of the oldest. HEALTH is ok, unknown, or the checks that fail. Lines that start with \
-            ! are problems; the exit code is then 2. A site lists only its own servers and the centre.
+            BEHIND counts the records that a server lacks and this one has. UNSENT counts the \
+            records of its site that have not reached the centre, with the age of the oldest. \
+            ~ marks an estimate, and ? means unknown. A site lists only its own servers and the centre.
+
+            Lines that start with ! are problems. The exit code is then 2, unless they only say that \
+            servers of other sites are unreachable or unknown; 'meshctl sites' covers those.
+
+            A terminal shows the main columns, and -o wide the rest. A pipe gets fixed columns, in \
+            which HEALTH is ok, unknown, or the checks that fail.
 
             Examples:
               meshctl peers
@@ -73,39 +77,9 @@ struct Peers: AsyncParsableCommand {
         case .ndjson: for peer in view.peers { try Console.json(peer) }
         case .name: for peer in view.peers { Console.line(peer.node) }
         case .table, .wide:
-            Self.table(view.peers, output)
-            for line in view.trouble { Console.line("! \(line)") }
+            PeerTable(peers: view.peers, output: output)
+                .show(problems: view.trouble, issues: view.issues ?? [])
         }
-    }
-
-    static func table(_ peers: [PeerView], _ output: Output) {
-        var header = [
-            "NODE", "SITE", "ROLE", "STATE", "PATH", "RTT", "BEHIND", "CONTENT", "LAST-SYNC",
-            "VERSION", "UNSENT", "HEALTH",
-        ]
-        if output.output == .wide {
-            header += ["SINCE", "CLOCK", "DISK-FREE", "LAST-REPORT", "ID"]
-        }
-        let rows = peers.map { peer in
-            var row = [
-                peer.state == .own ? peer.node + "*" : peer.node, peer.site, peer.role,
-                peer.state.rawValue, peer.path,
-                peer.rttSeconds.map { "\(($0 * 10_000).rounded() / 10)ms" } ?? "-",
-                !peer.state.isMember
-                    ? "-" : Console.behind(peer.behind, peer.behindSeconds),
-                peer.content ?? "-", Console.age(peer.lastSyncSeconds), peer.version ?? "-",
-                Console.unsent(peer.unsent, peer.unsentSeconds), peer.health?.summary ?? "-",
-            ]
-            if output.output == .wide {
-                row += [
-                    Console.age(peer.stateSeconds), Console.offset(peer.clockOffsetSeconds),
-                    peer.diskFreeBytes.map { Console.size($0) } ?? "-",
-                    Console.age(peer.reportSeconds), peer.id,
-                ]
-            }
-            return row
-        }
-        Console.table(header, rows, noHeaders: output.noHeaders)
     }
 }
 
@@ -122,7 +96,7 @@ extension PeerView {
 
 extension HealthView {
     /// `ok`, `unknown`, or the checks that have issues.
-    fileprivate var summary: String {
+    var summary: String {
         let failing = checks.filter { $0.value == .issues }.keys.sorted()
         return failing.isEmpty ? state.rawValue : failing.joined(separator: ",")
     }
@@ -186,12 +160,14 @@ struct Status: AsyncParsableCommand {
     }
 
     private static func table(_ view: StatusView) {
+        let health: String? =
+            Console.isTerminal ? HealthLabel.of(view.health).text : view.health?.summary
         let rows = [
             ["mesh", "\(view.mesh) \(view.meshId.prefix(16))"],
             ["node", "\(view.node) (\(view.role)) at \(view.site), \(view.id.prefix(16))"],
             ["version", "\(view.version), incarnation \(view.incarnation)"],
             ["up", Console.age(view.uptimeSeconds)],
-            ["health", view.health?.summary ?? "-"],
+            ["health", health ?? "-"],
             ["links", "\(view.linked)"],
             ["gateway", view.gateway ?? "-"],
             ["centre", view.centreReachable.map { $0 ? "reachable" : "unreachable" } ?? "-"],
@@ -206,15 +182,19 @@ struct Status: AsyncParsableCommand {
                 view.interfaces.isEmpty ? "none" : view.interfaces.joined(separator: ", "),
             ],
         ]
-        Console.table(["", ""], rows, noHeaders: true)
-        for scope in view.scopes {
-            Console.line("scope    \(scope.scope)  \(Console.count(scope.records, "record"))")
+        let scopes: [[String]] = view.scopes.map {
+            ["scope", "\($0.scope)  \(Console.count($0.records, "record"))"]
         }
-        for address in view.addresses {
+        let addresses: [[String]] = view.addresses.map { address in
             let state = address.error.map { "failed \(address.failures) times: \($0)" } ?? "ok"
-            Console.line("\(address.rung)     \(address.address)  \(state)")
+            return [address.rung.rawValue, "\(address.address)  \(state)"]
         }
-        for line in view.trouble { Console.line("! \(line)") }
+        Console.table(
+            ["", ""], rows + scopes + (Console.isTerminal ? addresses : []), noHeaders: true)
+        for row in addresses where !Console.isTerminal {
+            Console.line(row.joined(separator: "     "))
+        }
+        Console.problems(view.trouble, issues: view.issues)
     }
 }
 
@@ -252,9 +232,8 @@ struct DigestCommand: AsyncParsableCommand {
                         "\(Console.sum(digest.logs.map(\.frontier)))",
                     ]
                 }
-                Console.table(
-                    ["SCOPE", "ROOT", "RECORDS", "AUTHORS", "FRONTIER"], rows,
-                    noHeaders: output.noHeaders)
+                output.table(
+                    ["SCOPE", "ROOT", "RECORDS", "AUTHORS", "FRONTIER"], rows)
             }
             return .success
         }

@@ -59,14 +59,14 @@ struct PartitionCommand: AsyncParsableCommand {
                     + load.map { $0.map(String.init) ?? "?" }
                     + lists.map { $0.isEmpty ? "-" : $0.joined(separator: ",") }
             }
-            Console.table(
+            output.table(
                 [
                     "PARTITION", "RANGE", "STATE", "SITES", "LINKS", "RECORDS", "SERVERS",
                     "ADDRESSES",
                 ],
-                rows, noHeaders: output.noHeaders)
+                rows)
             for range in view.uncovered {
-                Console.line(
+                Console.paragraph(
                     "! no partition covers the range \(range), so its sites have no centre (run: meshctl partition add --range \(range))"
                 )
             }

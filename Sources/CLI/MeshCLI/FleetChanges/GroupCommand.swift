@@ -166,9 +166,8 @@ struct GroupCommand: AsyncParsableCommand {
             case .ndjson: for row in rows { try Console.json(row) }
             case .name: for name in Set(rows.map(\.group)).sorted() { Console.line(name) }
             case .table, .wide:
-                Console.table(
-                    ["GROUP", "SITE", "MEMBER", "SOURCE", "STATUS"], rows.map(\.cells),
-                    noHeaders: output.noHeaders)
+                output.table(
+                    ["GROUP", "SITE", "MEMBER", "SOURCE", "STATUS"], rows.map(\.cells))
                 for row in rows where row.status == GroupRow.partial {
                     Console.complain(
                         "! \(row.site) receives \(row.group) only while its gateway has that group (run: meshctl group add \(row.group) \(row.site))"

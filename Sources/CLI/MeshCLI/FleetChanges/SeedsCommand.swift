@@ -113,10 +113,9 @@ struct SeedsCommand: AsyncParsableCommand {
                     Console.line("changed:  \(Console.date(changed))")
                     Console.line()
                 }
-                Console.table(
+                output.table(
                     ["SITE", "NODE", "STATUS"],
-                    report.servers.map { [$0.site, $0.node, $0.status.rawValue] },
-                    noHeaders: output.noHeaders)
+                    report.servers.map { [$0.site, $0.node, $0.status.rawValue] })
             }
         }
     }

@@ -66,8 +66,8 @@ struct IndexCommand: AsyncParsableCommand {
                     one.locale ?? "-",
                 ]
             }
-            Console.table(
-                ["NAMESPACE", "FIELDS", "TEXT", "LOCALE"], rows, noHeaders: output.noHeaders)
+            output.table(
+                ["NAMESPACE", "FIELDS", "TEXT", "LOCALE"], rows)
         }
     }
 
@@ -192,8 +192,8 @@ struct QueryCommand: AsyncParsableCommand {
             let cells: [String] = try columns.map { try value[$0]?.line() ?? "-" }
             return [record["key"]?.string ?? "", record["site"]?.string ?? "-"] + cells
         }
-        Console.table(
-            ["KEY", "SITE"] + columns.map { $0.uppercased() }, rows, noHeaders: output.noHeaders)
+        output.table(
+            ["KEY", "SITE"] + columns.map { $0.uppercased() }, rows)
         if case .integer(let total) = object["total"], total > records.count {
             Console.line("\(records.count) of \(total)")
         }
@@ -256,10 +256,9 @@ struct SQLCommand: AsyncParsableCommand {
         let object = try JSONDecoder().decode(JSONValue.self, from: Data(answer))
         guard let columns = object["columns"]?.array, let rows = object["rows"]?.array
         else { throw Failure("unexpected response; check that the address is a Holdfast server") }
-        Console.table(
+        output.table(
             try columns.map { try $0.line().uppercased() },
-            try rows.map { try ($0.array ?? []).map { $0 == .null ? "-" : try $0.line() } },
-            noHeaders: output.noHeaders)
+            try rows.map { try ($0.array ?? []).map { $0 == .null ? "-" : try $0.line() } })
         return rows.isEmpty ? ExitCode(4) : .success
     }
 }

@@ -98,7 +98,7 @@ struct StatementCommand: AsyncParsableCommand {
                     $0.sql,
                 ]
             }
-            Console.table(["STATEMENT", "PARAMETERS", "SQL"], rows, noHeaders: output.noHeaders)
+            output.table(["STATEMENT", "PARAMETERS", "SQL"], rows)
         }
     }
 

@@ -73,9 +73,8 @@ struct Conflicts: AsyncParsableCommand {
                     ]
                 }
             }
-            Console.table(
-                ["SCOPE", "KEY", "FIELD", "WRITTEN", "BY", "VALUE"], rows,
-                noHeaders: output.noHeaders)
+            output.table(
+                ["SCOPE", "KEY", "FIELD", "WRITTEN", "BY", "VALUE"], rows, optional: ["WRITTEN"])
         }
     }
 }

@@ -108,12 +108,12 @@ struct NamespaceCommand: AsyncParsableCommand {
         case .name: for namespace in current { Console.line(namespace.name) }
         case .table:
             let rows = current.map { row($0) + [retain($0)] }
-            Console.table(header + ["RETAIN"], rows, noHeaders: output.noHeaders)
+            output.table(header + ["RETAIN"], rows)
         case .wide:
             let rows = view.namespaces.map {
                 row($0) + [$0.current == false ? "replaced" : "current", retain($0)]
             }
-            Console.table(header + ["POLICY", "RETAIN"], rows, noHeaders: output.noHeaders)
+            output.table(header + ["POLICY", "RETAIN"], rows)
         }
         for policy in current {
             if let obstacle = policy.obstacle { Console.complain("\(policy.name): \(obstacle)") }

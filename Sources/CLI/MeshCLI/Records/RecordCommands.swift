@@ -123,8 +123,8 @@ struct List: AsyncParsableCommand {
                     .prefix(width).description,
                 ]
             }
-            Console.table(
-                ["KEY", "SIBLINGS", "TYPE", "VALUE"], lines, noHeaders: output.noHeaders)
+            output.table(
+                ["KEY", "SIBLINGS", "TYPE", "VALUE"], lines, optional: ["TYPE"])
         }
     }
 }

@@ -25,14 +25,33 @@ struct Output: ParsableArguments {
     /// Prints once, or again and again.
     func show(_ body: () async throws -> ExitCode) async throws {
         while true {
+            if watch { Console.beginFrame() }
             let code = try await body()
             guard watch else {
                 if code != .success { throw code }
                 return
             }
+            Console.flushFrameStart()
             try await Task.sleep(for: .seconds(2))
-            if Console.isTerminal { Console.clear() }
         }
+    }
+
+    /// Prints a table, which is shortened to fit a terminal unless the format is `wide`.
+    ///
+    /// - Parameters:
+    ///   - optional: the columns to hide first, in that order.
+    ///   - health: the style of each row's cell in the column HEALTH.
+    func table(
+        _ header: [String], _ rows: [[String]], optional: [String] = [],
+        health: [Terminal.Style] = []
+    ) {
+        var table: TextTable = TextTable(header, rows, showsHeader: !noHeaders)
+        table.style("HEALTH", health)
+        guard let terminal = Terminal.current else { return Console.put(lines: table.plainLines) }
+        Console.put(
+            lines: output == .wide
+                ? table.completeLines(on: terminal)
+                : table.compactLines(on: terminal, optional: optional))
     }
 }
 
@@ -44,9 +63,20 @@ enum Console {
     static var isInteractive: Bool { isatty(STDIN_FILENO) == 1 }
 
     private static let notices: Mutex<Set<String>> = Mutex([])
+    /// What precedes the next output.
+    private static let frameStart: Mutex<String?> = Mutex(nil)
+
+    /// Whether standard output and standard error lead to the same terminal, pipe or file.
+    static var areStreamsMerged: Bool {
+        var output: stat = stat()
+        var errors: stat = stat()
+        return fstat(STDOUT_FILENO, &output) == 0 && fstat(STDERR_FILENO, &errors) == 0
+            && output.st_dev == errors.st_dev && output.st_ino == errors.st_ino
+    }
 
     /// Gives bytes to whoever reads them; ends where nobody does, as `head` after its lines.
     private static func put(_ bytes: some Sequence<UInt8>) {
+        flushFrameStart()
         let fault = StandardStream.output.write(bytes)
         if fault == 0 { return }
         if fault == EPIPE { Glibc.exit(128 + SIGPIPE) }
@@ -54,7 +84,12 @@ enum Console {
         Glibc.exit(1)
     }
 
-    /// Prints one line: the only way to standard output for text that others may have written.
+    /// The caller has escaped the text, which may contain styles.
+    fileprivate static func put(lines: [String]) {
+        for line in lines { put((line + "\n").utf8) }
+    }
+
+    /// Prints one line, and escapes the control characters that others may have written.
     static func line(_ text: String = "") {
         put((text.visible + "\n").utf8)
     }
@@ -90,30 +125,40 @@ enum Console {
         }
     }
 
-    /// Empties the screen.
-    static func clear() { put("\u{1B}[2J\u{1B}[H".utf8) }
+    /// Clears the screen at the next output, so that it is not blank while a slow server responds.
+    fileprivate static func beginFrame() {
+        guard let terminal = Terminal.current else { return }
+        frameStart.withLock { $0 = terminal.supportsEscapes ? "\u{1B}[H\u{1B}[J" : "\n" }
+    }
+
+    fileprivate static func flushFrameStart() {
+        if let start = frameStart.withLock({ $0.take() }) { put(start.utf8) }
+    }
 
     static func json(_ value: some Encodable) throws {
         let text = String(decoding: try MeshJSON.encode(value), as: UTF8.self)
         put((text.visibleJSON + "\n").utf8)
     }
 
-    /// Aligned columns without boxes, header first.
+    /// Prints a table of which nothing may be left out. Commands with `-o` use `Output.table`.
     static func table(_ header: [String], _ rows: [[String]], noHeaders: Bool) {
-        let all = ((noHeaders ? [] : [header]) + rows).map { $0.map(\.visible) }
-        var widths = [Int](repeating: 0, count: header.count)
-        for row in all {
-            for (column, cell) in row.enumerated() {
-                widths[column] = max(widths[column], cell.count)
-            }
+        let table: TextTable = TextTable(header, rows, showsHeader: !noHeaders)
+        put(lines: Terminal.current.map(table.completeLines) ?? table.plainLines)
+    }
+
+    /// Prints each problem after a `!`. On a terminal they follow an empty line.
+    static func problems(_ lines: [String], issues: [IssueView]? = nil) {
+        guard let terminal = Terminal.current, !lines.isEmpty else {
+            return put(lines: lines.map { "! \($0.visible)" })
         }
-        for row in all {
-            let cells = row.enumerated().map { column, cell in
-                column == row.count - 1
-                    ? cell : cell + String(repeating: " ", count: widths[column] - cell.count)
-            }
-            line(cells.joined(separator: "  "))
-        }
+        put(lines: [""] + ProblemList(lines, issues: issues ?? []).lines(on: terminal))
+    }
+
+    /// Prints one line into a pipe, and breaks it between words on a terminal.
+    static func paragraph(_ text: String) {
+        guard let terminal = Terminal.current else { return line(text) }
+        let lines: [String] = ProblemList.wrap(advice: text.visible, to: terminal.width - 2)
+        put(lines: lines.prefix(1) + lines.dropFirst().map { "  " + $0 })
     }
 
     /// The sum of numbers that a server says, as far as it can be told.

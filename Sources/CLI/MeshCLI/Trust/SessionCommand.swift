@@ -93,9 +93,8 @@ struct SessionCommand: AsyncParsableCommand {
                         session.allow.joined(separator: " "),
                     ]
                 }
-                Console.table(
-                    ["SESSION", "EXPIRES", "PAIRED-BY", "ALLOWS"], rows, noHeaders: output.noHeaders
-                )
+                output.table(
+                    ["SESSION", "EXPIRES", "PAIRED-BY", "ALLOWS"], rows)
             }
         }
     }

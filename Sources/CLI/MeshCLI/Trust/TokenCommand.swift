@@ -100,8 +100,8 @@ struct TokenCommand: AsyncParsableCommand {
                         token.madeAt ?? "-", token.allow.joined(separator: " "),
                     ]
                 }
-                Console.table(
-                    ["TOKEN", "EXPIRES", "MADE-AT", "ALLOWS"], rows, noHeaders: output.noHeaders)
+                output.table(
+                    ["TOKEN", "EXPIRES", Console.isTerminal ? "ISSUER" : "MADE-AT", "ALLOWS"], rows)
             }
         }
     }
