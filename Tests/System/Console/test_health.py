@@ -109,7 +109,7 @@ class Health(ConsoleTest):
         self.click("kitchen")
         self.see("Reachable", "office", within="[aria-label='Its own report']")
         self.click("Fetch the log")
-        self.see("link_up", "meshctl revoke soho/kitchen --keys")
+        self.see("link_up", "meshctl replace soho/kitchen", "Revoking destroys", "meshctl revoke soho/kitchen --keys")
         self.look("diagnosis")
         for name in ("sales", "stock"):
             self.shop[0].http("DELETE", f"/v1/records/meshbridge/status/main/{name}")

@@ -12,14 +12,17 @@ import MeshTrust
 /// Takes a server out of the mesh, whether it agrees or not.
 struct Revoke: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "revoke", abstract: "Permanently remove a stolen or broken server.",
+        commandName: "revoke", abstract: "Shut out a stolen server. This can destroy its writes.",
         discussion: """
+            For a server that is dead or broken, use 'meshctl replace', which discards nothing.
+
             Signs a revocation with the revoke key and sends it to the connected server, which \
             replicates it. No server links with the revoked one again. An offline site receives \
             the revocation when it reconnects, or from a file (see 'meshctl trust export').
 
             Writes of the revoked server that the connected server has received are kept. All \
-            others are discarded, even if they were acknowledged. So run this against a server \
+            others are destroyed on every server, even if they were acknowledged with ack=site:2: \
+            records and files vanish, and counters return to earlier values. So run this against a server \
             that replicates everything the revoked one can write: a central server, or another \
             server of its site. Change-feed consumers must resync afterwards.
 
@@ -174,8 +177,8 @@ struct Revoke: AsyncParsableCommand {
 
     /// The prompt is on standard error, so warnings go there too when the output is redirected.
     private func warn(_ text: String) {
-        Console.line(text)
-        if !Console.isTerminal { Console.complain(text) }
+        Console.paragraph(text)
+        if !Console.isTerminal, !Console.areStreamsMerged { Console.complain(text) }
     }
 
     private func show(_ plan: RevocationPlanView, of victim: Certificate) {
@@ -194,6 +197,9 @@ struct Revoke: AsyncParsableCommand {
         if !plan.isSelf {
             warn(
                 "! writes of \(name) that have not reached this server are discarded everywhere, even if they were acknowledged; if \(site) is offline, revoke at one of its other servers"
+            )
+            warn(
+                "! that destroys records and files, and undoes changes to counters; if \(name) is dead and not stolen, do not revoke it, but run: meshctl replace \(site)/\(name) --out \(name).ticket"
             )
         }
         for neighbour in plan.absent {
@@ -252,8 +258,8 @@ struct TrustCommand: AsyncParsableCommand {
                         String(one.id.prefix(8)), one.reason.isEmpty ? "-" : one.reason,
                     ]
                 }
-                Console.table(
-                    ["NODE", "SITE", "REVOKED", "ID", "REASON"], rows, noHeaders: output.noHeaders)
+                output.table(
+                    ["NODE", "SITE", "REVOKED", "ID", "REASON"], rows)
             }
         }
     }

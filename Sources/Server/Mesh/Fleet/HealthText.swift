@@ -133,7 +133,8 @@ struct HealthText {
         case .seedSilent:
             issue.text(.address).map { "run: meshctl why \($0)" }
                 ?? "run: meshctl ask \(subject) discovery"
-        case .away: "check its power and its network, then run 'meshctl discovery' on it"
+        case .away:
+            "check its power and network; if it is dead, run: meshctl replace \(subject) --out new.ticket"
         case .suspect, .notDialled: "in a few seconds, run: meshctl why \(subject)"
         case .silent: "run: meshctl ask \(subject) status"
         case .linkBlocked: "allow incoming TCP\(port) in the firewall of \(subject)"
@@ -271,8 +272,9 @@ struct HealthText {
     }
 
     private var transfer: String {
-        guard let rate = issue.number(.rate), let count = issue.number(.count) else { return "" }
-        guard rate > 0 else { return "; none was sent in the last second" }
+        guard let rate = issue.number(.rate), rate > 0, let count = issue.number(.count) else {
+            return ""
+        }
         return "; at \(rate) per second, that takes about \(Self.time(max(1, count / rate)))"
     }
 

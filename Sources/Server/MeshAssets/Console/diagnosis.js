@@ -90,11 +90,21 @@ export function diagnosisView(page) {
             }),
       ),
     card(
-      "If this server was lost or stolen",
+      "If this server is dead",
       h(
         "div.body.stack",
         null,
-        h("p", null, "Revoking it needs the revoke key, but not the offline root keys. Run this where that key is kept:"),
+        h("p", null, "Replace it. Its neighbours keep what it wrote. Run this, and join the new host with the ticket:"),
+        command(`meshctl replace ${server} --keys KEYS --out new.ticket`),
+      ),
+    ),
+    card(
+      "If this server was stolen",
+      h(
+        "div.body.stack",
+        null,
+        h("p", null, "Revoking destroys its writes that have not reached the server you ask, even acknowledged ones."),
+        h("p", null, "It needs the revoke key, but not the offline root keys. Run this where that key is kept:"),
         command(`meshctl revoke ${server} --keys KEYS`),
       ),
     ),
