@@ -16,6 +16,7 @@ const checker = program.getTypeChecker();
 const file = program.getSourceFile(join(checkout, types));
 
 const isOurs = symbol => symbol?.declarations?.some(node => node.getSourceFile() === file);
+const isOptional = member => member.flags & ts.SymbolFlags.Optional;
 const typeOf = symbol => checker.getTypeOfSymbolAtLocation(symbol, file);
 
 /**
@@ -35,11 +36,24 @@ function describe(path, type, role) {
   }
 }
 
+/** A caller supplies every mandatory member of a parameter, at any depth. */
+function describeMandatory(path, type, seen = []) {
+  for (const part of type.isUnion() ? type.types : [type]) {
+    if (seen.includes(part)) continue;
+    const inner = checker.isArrayType(part) ? checker.getTypeArguments(part) : [];
+    for (const element of inner) describeMandatory(`${path}[]`, element, [...seen, part]);
+    for (const member of part.getProperties().filter(isOurs)) {
+      log(path);
+      if (!isOptional(member)) log(`required ${path} ${member.name}`);
+      describeMandatory(`${path}.${member.name}`, typeOf(member), [...seen, part]);
+    }
+  }
+}
+
 function describeMembers(path, type, role) {
   for (const member of type.getProperties().filter(isOurs)) {
     describe(`${path}.${member.name}`, typeOf(member));
-    const isOptional = member.flags & ts.SymbolFlags.Optional;
-    if (role === 'parameter' && !isOptional) log(`required ${path} ${member.name}`);
+    if (role !== 'parameter' && !isOptional(member)) log(`${path}.${member.name} is present`);
   }
   const signatures = [...type.getCallSignatures(), ...type.getConstructSignatures()];
   for (const signature of signatures.filter(one => one.declaration?.getSourceFile() === file)) {
@@ -47,8 +61,9 @@ function describeMembers(path, type, role) {
     const isCallback = ts.isFunctionTypeNode(signature.declaration);
     signature.parameters.forEach((parameter, index) => {
       describe(`${path}(${index + 1})`, typeOf(parameter), isCallback ? undefined : 'parameter');
-      const isOptional = checker.isOptionalParameter(parameter.valueDeclaration);
-      if (!isCallback && !isOptional) log(`required ${path} ${index + 1}`);
+      if (isCallback) return;
+      describeMandatory(`${path}(${index + 1})`, typeOf(parameter));
+      if (!checker.isOptionalParameter(parameter.valueDeclaration)) log(`required ${path} ${index + 1}`);
     });
     describe(`${path}()`, signature.getReturnType());
   }
