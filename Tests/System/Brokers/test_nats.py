@@ -166,7 +166,7 @@ class NatsTests(
         server.start()
         self.addCleanup(server.stop)
         # pytest shows this only after a failure.
-        self.addCleanup(lambda: print(server.log.read_text()[-1500:]))
+        self.addCleanup(lambda: print(server.log.read_text()))
         return server
 
     def plain_client(self, server):
@@ -289,6 +289,8 @@ class NatsTests(
 
         self.append(orders, ["erased"])
         bridge.start()
+        # nats-server 2.9 registers a stream before its store exists, and crashes on a read in between.
+        bridge.wait_for("running", "out")
         eventually(lambda: is_stored("erased"), "the entry")
         if suite.KILL_ROUNDS > 1:  # The forbidden ping of the previous process times out.
             bridge.stop()
