@@ -120,14 +120,16 @@ def test_verify_finds_a_corrupt_file_and_a_peer_repairs_it(centre):
 def test_a_kill_during_an_update_leaves_one_whole_release(centre):
     shop = add_shop(centre)
     paths = [shop.data / "content/web/active" / name for name in "xyz"]
-    versions = [None]
+    versions = [b"first"]
+    centre.publish(dict.fromkeys("xyz", versions[0]))
+    eventually(paths[0].exists, "the first release")
     for number in range(6):
         versions.append(b"%d" % number * 400_000)
         centre.publish(dict.fromkeys("xyz", versions[-1]))
         # This only varies the moment of the kill. The assertion holds at any moment.
         time.sleep(0.04 * number)
         shop.kill()
-        assert len({versions.index(path.read_bytes() if path.exists() else None) for path in paths}) == 1
+        assert len({versions.index(path.read_bytes()) for path in paths}) == 1
         shop.start()
     shop.wait_for_body(HOME + "x", versions[-1])
     shop.ctl("content", "verify", "web")
