@@ -48,13 +48,14 @@ def free_port() -> int:
 def eventually(probe: Callable[[], T | None], what: str, seconds: float = 60) -> T:
     """Poll until the probe returns a true value. A connection error or a missing socket counts as false."""
     deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
+    while (started := time.monotonic()) < deadline:
         try:
             if result := probe():
                 return result
         except (ConnectionError, FileNotFoundError):
             pass
-        time.sleep(0.1)
+        # A probe that starts a process would otherwise take the processor from the servers that it waits for.
+        time.sleep(min(max(0.1, 2 * (time.monotonic() - started)), 0.5))
     raise AssertionError(f"timed out after {seconds} s waiting for {what}")
 
 

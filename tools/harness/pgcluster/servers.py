@@ -43,7 +43,8 @@ class Database(Postgres):
         return self.sandbox.run(*self._psql(database), "-c", statement).stdout.strip()
 
     def _psql(self, database: str = NAME) -> list[str]:
-        return ["/usr/bin/psql", "-XAtq", "-h", str(self.folder), "-p", str(self.port), "-U", USER, "-d", database]
+        psql = str(self._program("psql")[-1])
+        return [psql, "-XAtq", "-h", str(self.folder), "-p", str(self.port), "-U", USER, "-d", database]
 
     def tool(self, name: str, *arguments: object) -> str:
         """Run a client program such as pg_dump as the superuser."""
