@@ -3,8 +3,8 @@
 internal import Logging
 internal import MeshCore
 internal import MeshEngine
-internal import MeshMembership
 internal import MeshRules
+internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 internal import NIOCore
@@ -74,22 +74,12 @@ struct ExpiryWorker: Sendable {
             reading.isJudgedByCentre || store.identity.certificate.ticket.isCentral
         expirer.confirmedClock =
             isTrusted && reading.standing == .confirmed ? (reading.wall, reading.at) : nil
-        let duty: ExpiryDuty = duty(in: snapshot)
+        let duty = ExpiryDuty(
+            of: store, members: snapshot.members, exchanges: snapshot.exchanges,
+            uptime: clock.uptime, now: snapshot.at)
         while !Task.isCancelled, try await expirer.step(duty) {
             if clock.now.since(snapshot.at) >= Self.interval { return }
             await Task.yield()
         }
-    }
-
-    private func duty(in snapshot: NodeSnapshot) -> ExpiryDuty {
-        let own: NodeID = store.identity.certificate.node
-        var peers: [String: [ExpiryDuty.Peer]] = [:]
-        for (node, member) in snapshot.members
-        where node != own && member.state != .left && member.state != .revoked {
-            let age: Duration? = snapshot.exchanges[node]?.inStep.map { snapshot.at.since($0) }
-            peers[member.site, default: []].append(
-                ExpiryDuty.Peer(node, isAlive: member.state == .alive, syncAge: age))
-        }
-        return ExpiryDuty(of: own, at: store.site, uptime: clock.uptime, peers: peers)
     }
 }

@@ -10,6 +10,13 @@ package import MeshRules
 package struct Expirer {
     private typealias Updates = [ExpiryQueue.ID: ExpiryQueue.Update]
 
+    private struct Plan {
+        let updates: Updates
+        let due: [ExpiringKeys.Key]
+        /// Whether the feed may have another page.
+        let isBehind: Bool
+    }
+
     private static let saveIntervals: ClosedRange<UInt64> = 2000...600_000
 
     private let store: Store
@@ -53,10 +60,33 @@ package struct Expirer {
     ///
     /// - Returns: Whether more work may be waiting.
     package mutating func step(_ duty: ExpiryDuty) async throws -> Bool {
+        let plan: Plan = try plan(duty)
+        return try finish(plan, results: await keys.expire(plan.due))
+    }
+
+    /// The same for a host without tasks.
+    ///
+    /// - Parameter write: Stores a tombstone, and returns the error if that fails.
+    package mutating func step(_ duty: ExpiryDuty, write: (WriteRequest) -> StoreError?) throws
+        -> Bool
+    {
+        let plan: Plan = try plan(duty)
+        return try finish(plan, results: plan.due.map { ($0.name, write($0.tombstone)) })
+    }
+
+    private mutating func plan(_ duty: ExpiryDuty) throws -> Plan {
+        try resettingIfCorrupt {
+            if $0.opened == nil { try $0.open() }
+            let isBehind: Bool = try $0.follow()
+            return try $0.wakeTimers(duty, isBehind: isBehind)
+        }
+    }
+
+    private mutating func resettingIfCorrupt<Value>(_ work: (inout Self) throws -> Value) throws
+        -> Value
+    {
         do {
-            if opened == nil { try open() }
-            let isBehind: Bool = try follow()
-            return try await expire(duty) || isBehind
+            return try work(&self)
         } catch let error as ExpiryQueue.Corruption {
             (opened, followedChanges) = (nil, nil)
             try queue.removeAll()
@@ -105,7 +135,7 @@ package struct Expirer {
         return true
     }
 
-    private mutating func expire(_ duty: ExpiryDuty) async throws -> Bool {
+    private mutating func wakeTimers(_ duty: ExpiryDuty, isBehind: Bool) throws -> Plan {
         var updates: Updates = [:]
         var due: [ExpiringKeys.Key] = []
         for (id, old) in try queue.woken(at: time) {
@@ -122,9 +152,14 @@ package struct Expirer {
             }
             updates[id] = (old, timer)
         }
-        if updates.isEmpty { return false }
+        return Plan(updates: updates, due: due, isBehind: isBehind)
+    }
+
+    private mutating func finish(_ plan: Plan, results: [(KeyName, StoreError?)]) throws -> Bool {
+        var updates: Updates = plan.updates
+        if updates.isEmpty { return plan.isBehind }
         var failure: StoreError?
-        for (name, error) in await keys.expire(due) {
+        for (name, error) in results {
             let id: ExpiryQueue.ID = ExpiryQueue.id(of: name)
             switch error?.cause {
             case nil: updates[id]?.new = nil
@@ -136,7 +171,7 @@ package struct Expirer {
             default: (updates[id], failure) = (nil, error)
             }
         }
-        if !updates.isEmpty { try commit(updates, at: position) }
+        if !updates.isEmpty { try resettingIfCorrupt { try $0.commit(updates, at: $0.position) } }
         if let failure { throw failure }
         return true
     }

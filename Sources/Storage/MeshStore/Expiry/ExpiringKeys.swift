@@ -13,6 +13,12 @@ struct ExpiringKeys: Sendable {
         let lifetime: KeyLifetime
         /// The site that expires the key first.
         let home: String
+
+        var tombstone: WriteRequest {
+            var write = Write(Write.Effect.delete, name.key, condition: .matches([etag]))
+            write.isExpiry = true
+            return WriteRequest(scope: name.scope, writes: [write])
+        }
     }
 
     let store: Store
@@ -72,10 +78,8 @@ struct ExpiringKeys: Sendable {
     }
 
     private func delete(_ key: Key) async -> StoreError? {
-        var write = Write(Write.Effect.delete, key.name.key, condition: .matches([key.etag]))
-        write.isExpiry = true
         do throws(StoreError) {
-            _ = try await store.write(WriteRequest(scope: key.name.scope, writes: [write]))
+            _ = try await store.write(key.tombstone)
             return nil
         } catch { return error }
     }

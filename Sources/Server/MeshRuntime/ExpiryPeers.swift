@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshEngine
+package import MeshMembership
+package import MeshRules
+package import MeshStore
+internal import MeshTrust
+
+extension ExpiryDuty {
+    /// Derives a server's duty from what its engine knows about the other servers.
+    package init(
+        of store: Store, members: [NodeID: Member], exchanges: [NodeID: Exchange], uptime: Duration,
+        now: Instant
+    ) {
+        let own: NodeID = store.identity.certificate.node
+        var peers: [String: [Peer]] = [:]
+        for (node, member) in members
+        where node != own && member.state != .left && member.state != .revoked {
+            let age: Duration? = exchanges[node]?.inStep.map { now.since($0) }
+            peers[member.site, default: []].append(
+                Peer(node, isAlive: member.state == .alive, syncAge: age))
+        }
+        self.init(of: own, at: store.site, uptime: uptime, peers: peers)
+    }
+}
