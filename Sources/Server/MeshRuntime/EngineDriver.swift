@@ -13,11 +13,14 @@ package struct EngineDriver {
     private let requests: StoreRequestQueue
     private let writes: WriteCoordinator
     private let rebalancer: RightsRebalancer
+    private let catchUp: CatchUpMonitor
 
     init(
         _ engine: Engine, store: Store, scheduler: any RuntimeScheduler,
-        requests: StoreRequestQueue, writes: WriteCoordinator, rebalancer: RightsRebalancer
+        requests: StoreRequestQueue, writes: WriteCoordinator, rebalancer: RightsRebalancer,
+        catchUp: CatchUpMonitor
     ) {
+        self.catchUp = catchUp
         self.rebalancer = rebalancer
         (self.engine, self.store, self.scheduler) = (engine, store, scheduler)
         (self.requests, self.writes) = (requests, writes)
@@ -28,6 +31,9 @@ package struct EngineDriver {
         let effects: [Effect] = engine.step(input, at: scheduler.now)
         var rest: ArraySlice<Effect> = effects[...]
         while let effect = rest.popFirst() { perform(effect, followedBy: &rest, on: host) }
+        if case .tick = input, let pass = catchUp.nextPass(of: engine) {
+            scheduler.runStoreWork(mayBlock: true, pass)
+        }
     }
 
     /// Saves the reports that the engine holds only in memory. This blocks on the disk.

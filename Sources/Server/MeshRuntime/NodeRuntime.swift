@@ -31,11 +31,18 @@ package final class NodeRuntime: Sendable {
     private let store: Store
     private let scheduler: any RuntimeScheduler
     private let requests: StoreRequestQueue
+    private let catchUp: CatchUpMonitor
     private let republisher: Republisher
     private let rebalancer: RightsRebalancer
     private let wasDiskFailing = Atomic<Bool>(false)
 
-    package init(store: Store, scheduler: any RuntimeScheduler) {
+    /// This blocks on the disk. It must return before the store takes a request.
+    package init(
+        store: Store, scheduler: any RuntimeScheduler, marker: any CatchUpMarker,
+        hasConfiguredSeeds: Bool = false
+    ) {
+        catchUp = CatchUpMonitor(
+            store: store, marker: marker, hasConfiguredSeeds: hasConfiguredSeeds)
         (self.store, self.scheduler) = (store, scheduler)
         writes = WriteCoordinator(store: store, scheduler: scheduler)
         requests = StoreRequestQueue(store: store, scheduler: scheduler)
@@ -72,6 +79,7 @@ package final class NodeRuntime: Sendable {
         }
         store.observe(observers)
         for input in try Startup(store: store).run() { scheduler.post(input) }
+        catchUp.reportLastFailure()
     }
 
     /// Creates the engine.
@@ -92,7 +100,7 @@ package final class NodeRuntime: Sendable {
             tuning: settings.tuning, seed: random(), now: now)
         return EngineDriver(
             engine, store: store, scheduler: scheduler, requests: requests, writes: writes,
-            rebalancer: rebalancer)
+            rebalancer: rebalancer, catchUp: catchUp)
     }
 
     /// Advances the timers of the store and the engine.

@@ -68,7 +68,8 @@ import Testing
             var observers = Store.Observers()
             observers.operationFailed = { operation, _ in reported.withLock { $0.append(operation) }
             }
-            try NodeRuntime(store: store, scheduler: scheduler).start(observers: observers)
+            try NodeRuntime(store: store, scheduler: scheduler, marker: MemoryMarker()).start(
+                observers: observers)
         } catch { outcome.error = error }
         for case .revoked(let revocations) in scheduler.inputs.withLock({ $0 }) {
             outcome.revoked.formUnion(revocations.map(\.node))

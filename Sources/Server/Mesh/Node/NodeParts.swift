@@ -47,11 +47,12 @@ final class NodeParts: Sendable {
         logger = activityLog.recording(base)
         storage = try backend.open(configuration, key: key, logger: logger)
         let (store, directory) = (storage.store, configuration.dataDirectory)
-        CatchUpMonitor(store: store, configuration: configuration, logger: logger).start()
         group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         scheduler = LoopScheduler(
             clock: clock, engine: engine, links: connections, loop: group.next())
-        runtime = NodeRuntime(store: store, scheduler: scheduler)
+        runtime = NodeRuntime(
+            store: store, scheduler: scheduler, marker: CatchUpFile(in: configuration.directory),
+            hasConfiguredSeeds: !configuration.seeds.isEmpty)
         lifecycle = Lifecycle(clock: clock)
         identity = IdentityUpdater(
             directory: configuration.directory, storage: storage, files: files,

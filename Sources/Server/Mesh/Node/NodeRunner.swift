@@ -155,7 +155,6 @@ struct NodeRunner: Sendable {
         let retention = RetentionWorker(
             store: store, index: index, files: files, engine: engine, clock: parts.clock,
             logger: logger)
-        let catchUp = CatchUpMonitor(store: store, configuration: configuration, logger: logger)
         let expiry = ExpiryWorker(store: store, engine: engine, clock: parts.clock, logger: logger)
         let collector = FileCollector(
             store: store, uploads: parts.uploads, engine: engine, grace: configuration.fileGrace)
@@ -166,7 +165,6 @@ struct NodeRunner: Sendable {
         tasks.addTask(executorPreference: readers) { await retention.run() }
         tasks.addTask(executorPreference: readers) { await expiry.run(timedBy: parts.group.next()) }
         tasks.addTask(executorPreference: readers) { await storageMonitor.run() }
-        tasks.addTask(executorPreference: readers) { await catchUp.run { await engine.snapshot() } }
         tasks.addTask(executorPreference: readers) { await fleetRecorder.run() }
         tasks.addTask(executorPreference: readers) {
             await parts.fleet.inquiries.respond(to: parts.changeHub)

@@ -5,6 +5,7 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshIndex
 internal import MeshRules
+internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
@@ -125,6 +126,7 @@ struct StorageMonitor {
                 && store.attempt("load the known servers") { try store.certificates.latest().count }
                     == 1
         }
-        return snapshot.hasCaughtUp(at: store.site)
+        return SyncedPeers(snapshot.peers, exchanges: snapshot.exchanges, site: store.site)
+            .areEnough
     }
 }

@@ -47,6 +47,8 @@ final class SimulatedNode {
     var lineageLives: Int
     /// Whether the disk was cloned from another machine, whose identity this one shares.
     var isClone: Bool = false
+    /// Changes when the database is replaced by another file, but not with an image of the disk.
+    var inode: Int = 0
     /// Whether the machine never starts again.
     var isRetired: Bool = false
     /// Whether its database has been corrupted. A repair does not reset this.
@@ -109,6 +111,7 @@ final class SimulatedNode {
                 path: disk.path + "mesh.sqlite", identity: identity, seal: nil, host: host
             ) { event in
                 if case .rebuildStarted = event { memory = nil }  // Only a new process rebuilds.
+                if case .rebuildStarted = event { inode += 1 }
                 notify(event)
             } makeStore: { records, notes in
                 try Store(
@@ -117,6 +120,7 @@ final class SimulatedNode {
                     memory: memory?.start, lineageLives: lineageLives)
             }
         } catch { throw StoreError(error) }
+        storage.store.identifyCopy(as: "\(inode)")
         storage.store.beat(at: memory?.wall ?? clock.wall)
         return storage
     }

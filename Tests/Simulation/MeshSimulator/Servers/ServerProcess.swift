@@ -25,10 +25,14 @@ final class ServerProcess {
     var store: Store { storage.store }
 
     /// Starts the runtime as `meshd` does. The engine's first inputs then wait in the mailbox.
-    init(_ storage: RecoveringStore, scheduler: Scheduler) throws(StartupError) {
+    init(_ storage: RecoveringStore, on disk: SimulatedDisk, scheduler: Scheduler)
+        throws(StartupError)
+    {
         self.storage = storage
         mailbox = Mailbox(clock: scheduler.clock)
-        runtime = NodeRuntime(store: storage.store, scheduler: mailbox)
+        runtime = NodeRuntime(
+            store: storage.store, scheduler: mailbox,
+            marker: SimulatedMarker(files: SimulatedFiles(disk: disk)))
         try runtime.start(observers: mailbox.observers)
         var settings = NodeRuntime.Settings(port: 7374)
         settings.seeds = storage.store.identity.seeds.compactMap { Address($0) }

@@ -103,7 +103,7 @@ final class Servers {
         let storage = try node.openStore(seed: scheduler.draw(), memory: saved[node.index]) {
             monitor.record($0, at: node)
         }
-        do { return try ServerProcess(storage, scheduler: scheduler) } catch {
+        do { return try ServerProcess(storage, on: node.disk, scheduler: scheduler) } catch {
             storage.store.close()
             throw error.cause
         }

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshEngine
+internal import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// The file that exists while a new or restored database has not caught up with a peer.
+package protocol CatchUpMarker: Sendable {
+    /// Nil if there is no such file.
+    func read() throws -> [UInt8]?
+    func write(_ content: [UInt8]) throws
+    func remove() throws
+}
+
+/// Follows a new, restored or rebuilt database until it has caught up with the server's peers.
+final class CatchUpMonitor: Sendable {
+    /// The marker's content if the database began empty. A restore leaves the marker empty.
+    private static let beganEmpty: [UInt8] = Array("new\n".utf8)
+
+    private let store: Store
+    private let marker: any CatchUpMarker
+    private let hasConfiguredSeeds: Bool
+    private let isPassPending: Atomic<Bool> = Atomic(false)
+    private let lastFailure: Mutex<(any Error)?> = Mutex(nil)
+
+    private var scopes: AccessScopes { store.accessScopes }
+    private var isCentral: Bool { store.identity.certificate.ticket.isCentral }
+
+    /// Decides whether the database has to catch up. This blocks on the disk.
+    init(store: Store, marker: any CatchUpMarker, hasConfiguredSeeds: Bool) {
+        self.store = store
+        self.marker = marker
+        self.hasConfiguredSeeds = hasConfiguredSeeds
+        do { try start() } catch { lastFailure.withLock { $0 = error } }
+    }
+
+    private func start() throws {
+        // A server with a failing disk must still start. What it has read so far decides then.
+        scopes.start(isNewOrRestored: true, isEmpty: false)
+        let mark: [UInt8]? = try marker.read()
+        scopes.start(isNewOrRestored: mark != nil, isEmpty: false)
+        let isEmpty: Bool = try !scopes.hasPolicies()
+        let isBehind: Bool =
+            try (isEmpty || mark != nil) && !isOnlyHolder(of: NamespacePolicy.scope)
+        scopes.start(isNewOrRestored: isBehind, isEmpty: isEmpty || mark == Self.beganEmpty)
+        try confirmUnsharedScopes()
+        try setMarker(isBehind)
+    }
+
+    /// The initialiser cannot report its failure, because the store has no observers yet.
+    func reportLastFailure() {
+        guard let error = lastFailure.withLock({ $0 }) else { return }
+        store.report(operation: "track the database's catch-up with peers", error: error)
+    }
+
+    /// Returns the next blocking step, unless the database has caught up.
+    func nextPass(of engine: Engine) -> (@Sendable () -> Void)? {
+        guard scopes.isNewOrRestored || !scopes.unconfirmed.isEmpty,
+            !isPassPending.exchange(true, ordering: .relaxed)
+        else { return nil }
+        let peers = SyncedPeers(engine.peers, exchanges: engine.allExchanges, site: store.site)
+        return { [self] in
+            defer { isPassPending.store(false, ordering: .relaxed) }
+            do { try advance(with: peers) } catch {
+                let previous: (any Error)? = lastFailure.withLock { exchange(&$0, with: error) }
+                if previous.map({ "\($0)" }) != "\(error)" { reportLastFailure() }
+            }
+        }
+    }
+
+    private func advance(with peers: SyncedPeers) throws {
+        try scopes.recheck()
+        try confirmUnsharedScopes()
+        guard scopes.isNewOrRestored, try hasCaughtUp(with: peers) else { return }
+        scopes.finish()
+        try setMarker(false)
+    }
+
+    private func hasCaughtUp(with peers: SyncedPeers) throws -> Bool {
+        if try isOnlyHolder(of: NamespacePolicy.scope) { return true }
+        // A neighbour that was in sync may have been new as well.
+        return peers.areEnough && (isCentral || scopes.unconfirmed.isEmpty || peers.includeCentre)
+    }
+
+    private func confirmUnsharedScopes() throws {
+        for scope in scopes.unconfirmed where try isOnlyHolder(of: scope) { scopes.confirm(scope) }
+    }
+
+    /// Whether no other server can hold a scope. The centre holds those of every site.
+    private func isOnlyHolder(of scope: Scope) throws -> Bool {
+        guard isCentral else { return false }
+        let own = store.identity.certificate.node
+        let isShared = try store.certificates.latest().contains {
+            $0.node != own && $0.allows(.read, scope) && !store.revocations.isRevoked($0)
+        }
+        if isShared { return false }
+        // A database without policies has not learnt of the other servers yet.
+        if try scopes.hasPolicies() { return true }
+        return try !hasConfiguredSeeds && store.identity.seeds.isEmpty
+            && store.peers.addresses().isEmpty
+    }
+
+    private func setMarker(_ isBehind: Bool) throws {
+        guard try isBehind != (marker.read() != nil) else { return }
+        if isBehind { try marker.write(Self.beganEmpty) } else { try marker.remove() }
+    }
+}
+
+/// The linked servers that were seen to hold nothing more than this one.
+package struct SyncedPeers: Sendable {
+    /// Whether they include a server of this site, or else every linked server.
+    package let areEnough: Bool
+    let includeCentre: Bool
+
+    package init(_ peers: [PeerStatus], exchanges: [NodeID: Exchange], site: String) {
+        let synced: [Ticket] = peers.filter { exchanges[$0.certificate.node]?.inStep != nil }
+            .map(\.certificate.ticket)
+        areEnough =
+            !synced.isEmpty && synced.count == peers.count || synced.contains { $0.site == site }
+        includeCentre = synced.contains(where: \.isCentral)
+    }
+}

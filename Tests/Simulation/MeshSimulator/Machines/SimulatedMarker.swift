@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshRuntime
+internal import MeshSQLite
+internal import MeshStore
+
+/// The catch-up marker on a simulated disk.
+struct SimulatedMarker: CatchUpMarker {
+    let files: SimulatedFiles
+
+    private var path: String { DataDirectory.catchUpMarker(of: files.disk.path + "mesh.sqlite") }
+
+    func read() throws -> [UInt8]? { try files.open(path).map { try $0.read($0.size, at: 0) } }
+    func write(_ content: [UInt8]) throws { try files.write(content, to: path) }
+    func remove() { files.remove(path) }
+}
