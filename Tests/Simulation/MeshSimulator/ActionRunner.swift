@@ -31,6 +31,10 @@ struct ActionRunner {
             send(count, to: name) { workload.clients.writeDelayed(to: namespace, at: $0) }
         case .retry(let name, let count): send(count, to: name, workload.clients.retry)
         case .rush(let name, let count): send(count, to: name, workload.counters.rush)
+        case .supply(let site, let amount):
+            workload.counters.add(Int64(amount), toStockOf: site, at: fleet.centre)
+        case .sell(let name, let count):
+            send(count, to: name) { workload.counters.add(-1, toStockOf: $0.site, at: $0) }
         case .visitors(let name, let count): on(name) { visitors.write(count: count, at: $0) }
 
         case .wan(let site, isCut: true): network.conditions.cutSites.insert(site)
@@ -57,6 +61,7 @@ struct ActionRunner {
         case .wipe(let name): on(name, machines.wipe)
         case .image(let name): on(name, machines.takeImage)
         case .restore(let name): on(name, machines.restoreImage)
+        case .copyBack(let name): on(name, machines.restoreFiles)
         case .snapshot(let name): on(name, machines.takeSnapshot)
         case .revert(let name): on(name) { machines.restoreSnapshot(of: $0, withClock: false) }
         case .rewind(let name): on(name) { machines.restoreSnapshot(of: $0, withClock: true) }
@@ -72,10 +77,22 @@ struct ActionRunner {
         case .scrub(let name): on(name, scrub)
 
         case .lie(let name, let lie): on(name) { adversary.tell(lie, from: $0) }
+        case .define, .revoke, .release, .secret, .rotate, .seed, .join, .approve, .encrypt:
+            administer(action)
+
+        case .expect(let name, let expectation): on(name) { check(expectation, at: $0) }
+        case .mix(let duration): mix(until: scheduler.now.advanced(by: duration))
+        }
+    }
+
+    private func administer(_ action: Scenario.Action) {
+        switch action {
         case .define(let name, let namespace, let way):
             on(name) { meshOperator.define(namespace, as: Apps.definitions[way], at: $0) }
         case .revoke(let name, let witness):
             on(name) { node in on(witness) { meshOperator.revoke(node, through: $0) } }
+        case .release(let name, let other):
+            on(name) { node in on(other) { meshOperator.releaseRights(of: node, through: $0) } }
         case .secret(let name): on(name, trustOperator.changeSecret)
         case .rotate(let name, let excluded): on(name) { rotateKey(at: $0, excluding: excluded) }
         case .seed(let seed, let name):
@@ -84,9 +101,7 @@ struct ActionRunner {
         case .approve(let waiting, let name):
             on(name) { node in on(waiting) { trustOperator.approve($0, at: node) } }
         case .encrypt(let name): on(name, trustOperator.encrypt)
-
-        case .expect(let name, let expectation): on(name) { check(expectation, at: $0) }
-        case .mix(let duration): mix(until: scheduler.now.advanced(by: duration))
+        default: log.fail("\(action) is no action of an operator")
         }
     }
 

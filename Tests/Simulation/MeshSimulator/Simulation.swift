@@ -28,7 +28,11 @@ package final class Simulation {
         package var acknowledged: Int = 0
         /// How many of those the oracle has exempted from its guarantees, by reason.
         package var exemptions: [Exemption: Int] = [:]
-        /// The acknowledged increments of the counters that a ledger checks instead of the oracle.
+        /// The acknowledged increments of the counters with a floor.
+        package var boundedIncrements: Int = 0
+        /// How many of those were lost, or sold by a server that could not know of an earlier sale.
+        package var exemptBoundedIncrements: Int = 0
+        /// The acknowledged increments of the busy counters, which test retries.
         package var increments: Int = 0
         /// How many of those were not checked because of a fault at their site.
         package var exemptIncrements: Int = 0
@@ -43,7 +47,7 @@ package final class Simulation {
 
     private let scenario: Scenario
     private let cluster: Cluster
-    private let history = History()
+    private let history: History
     private let slowPath: SlowPath
     private let meshOperator: MeshOperator
     private let adversary: Adversary
@@ -57,6 +61,7 @@ package final class Simulation {
         (self.scenario, report, cluster) = (scenario, Report(seed: seed), Cluster(seed: seed))
         let (scheduler, log, trust) = (cluster.scheduler, cluster.log, cluster.trust)
         let (fleet, network, servers) = (cluster.fleet, cluster.network, cluster.servers)
+        history = History(stock: StockAudit(log: log, fleet: fleet))
         let apps = Apps(history: history)
         let acks = AckChecker(log: log, fleet: fleet, history: history)
         slowPath = SlowPath(scheduler: scheduler, log: log)
@@ -66,6 +71,10 @@ package final class Simulation {
         let counters = CounterClients(
             scheduler: scheduler, log: log, fleet: fleet, servers: servers, history: history,
             slowPath: slowPath)
+        let workload = Workload(
+            scheduler: scheduler, fleet: fleet, clients: clients, counters: counters,
+            holds: HoldClients(scheduler: scheduler, log: log, fleet: fleet, servers: servers),
+            receipts: ReceiptClients(log: log, servers: servers))
         let consumers = FeedConsumers(
             seed: seed, log: log, servers: servers, history: history, apps: apps)
         let machines = MachineFaults(
@@ -79,8 +88,7 @@ package final class Simulation {
         actions = ActionRunner(
             scheduler: scheduler, log: log, fleet: fleet, network: network, servers: servers,
             history: history,
-            workload: Workload(
-                scheduler: scheduler, fleet: fleet, clients: clients, counters: counters),
+            workload: workload,
             visitors: Visitors(trust: trust, servers: servers, history: history),
             meshOperator: meshOperator,
             trustOperator: TrustOperator(
@@ -95,12 +103,16 @@ package final class Simulation {
             scheduler: scheduler, log: log, fleet: fleet, servers: servers,
             meshOperator: meshOperator)
         audit = FinalAudit(
-            fleet: fleet, history: history, apps: apps, counters: counters, consumers: consumers)
+            fleet: fleet, history: history, apps: apps, workload: workload, consumers: consumers)
         servers.observer = { [history, unowned consumers, unowned machines] event, node in
             switch event {
-            case .started: consumers.disconnect(from: node)
+            case .started:
+                history.stock.read(node)
+                consumers.disconnect(from: node)
             case .consumersReconnect: consumers.connect(to: node)
-            case .storeChanged: consumers.feedChanged(at: node)
+            case .storeChanged:
+                history.stock.read(node)
+                consumers.feedChanged(at: node)
             case .lostSyncedWrites: history.recordLoss(at: node)
             case .sentHolding(let bytes): acks.record(encodedHolding: bytes, from: node)
             case .handoffDecided(let decision): machines.finishLeaving(node, with: decision)
@@ -126,7 +138,11 @@ package final class Simulation {
         report.lies = adversary.liesSent
         report.acknowledged = history.oracle.acknowledgedCount
         report.exemptions = history.oracle.exemptions
-        (report.increments, report.exemptIncrements) = audit.counters.increments
+        (report.increments, report.exemptIncrements) = audit.workload.counters.increments
+        for ledger in history.stock.ledgers.values {
+            report.boundedIncrements += ledger.acknowledgedCount
+            report.exemptBoundedIncrements += ledger.exemptCount
+        }
         for node in fleet.nodes where report.failure != nil {
             for (name, bytes) in node.disk.contents { report.disks["\(node.name)-\(name)"] = bytes }
         }

@@ -5,6 +5,9 @@ import MeshSimulator
 
 /// Says how much of some runs the audit could not check, and why.
 struct ExemptionSummary: CustomStringConvertible {
+    /// A smaller sample counts as this large, because one lost disk could exceed any share of it.
+    private static let sampleMin: Int = 200
+
     let reports: [Simulation.Report]
 
     var description: String {
@@ -15,7 +18,14 @@ struct ExemptionSummary: CustomStringConvertible {
         let reasons: String = counts.map { "\($0.reason.rawValue) \($0.count)" }
             .joined(separator: ", ")
         return "\(exempt) of \(total(\.acknowledged)) acknowledged writes (\(reasons)); "
-            + "\(total(\.exemptIncrements)) of \(total(\.increments)) ledger increments"
+            + "\(total(\.exemptIncrements)) of \(total(\.increments)) busy increments; "
+            + "\(total(\.exemptBoundedIncrements)) of \(total(\.boundedIncrements)) bounded increments"
+    }
+
+    /// Whether so many bounded increments are exempt that the runs prove too little.
+    func exceeds(percent: Int) -> Bool {
+        let sample: Int = max(total(\.boundedIncrements), Self.sampleMin)
+        return Double(total(\.exemptBoundedIncrements)) * 100 > Double(sample) * Double(percent)
     }
 
     private func total(_ count: (Simulation.Report) -> Int) -> Int {

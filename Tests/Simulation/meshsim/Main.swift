@@ -39,6 +39,8 @@ struct MeshSim: ParsableCommand {
     var trace = false
     @Option(help: "A folder for the servers' disks after a run that fails, to look into.")
     var keep: String?
+    @Option(help: "Fail if more than this percentage of the bounded increments is exempt.")
+    var exemptMax: Int = 10
     @OptionGroup var years: YearsRuns
 
     private struct Job: Sendable {
@@ -210,6 +212,10 @@ struct MeshSim: ParsableCommand {
                 + "\(part(0.5)), 99 % \(part(0.99)), most \(part(1)); later than 2⌈log₂N⌉+4: \(late.count); "
                 + "\(took.components.seconds) s")
         if !failures.isEmpty { throw ExitCode.failure }
+        if ExemptionSummary(reports: good).exceeds(percent: exemptMax) {
+            print("FAILED: more than \(exemptMax) % of the bounded increments are exempt")
+            throw ExitCode.failure
+        }
         if all, !missing.isEmpty {
             print("FAILED: never reached: \(missing.joined(separator: ", "))")
             throw ExitCode.failure

@@ -8,7 +8,6 @@ struct CounterLedger {
         /// The increments and decrements without a response, which may or may not have happened.
         var pending: (added: Int64, taken: Int64) = (0, 0)
         var acknowledged: Int = 0
-        var isExempt: Bool = false
     }
 
     private var accounts: [String: Account] = [:]
@@ -29,26 +28,12 @@ struct CounterLedger {
         accounts[site, default: Account()].pending.taken += max(0, -amount) * times
     }
 
-    /// Stops checking a site. Once it has lost writes or has a clone, it can oversell.
-    mutating func exempt(_ site: String) { accounts[site, default: Account()].isExempt = true }
-
-    func isExempt(_ site: String) -> Bool { accounts[site]?.isExempt ?? false }
-
-    /// The number of acknowledged increments of each site, and whether `check` ignores them.
-    var totals: [(site: String, count: Int, isExempt: Bool)] {
-        accounts.map { ($0.key, $0.value.acknowledged, $0.value.isExempt) }
-    }
-
-    /// How much more was taken than can have been added. A later increment hides this from `check`.
-    func oversold(at site: String) -> Int64 {
-        guard let account = accounts[site], !account.isExempt else { return 0 }
-        return max(0, -(account.sum + account.pending.added))
-    }
+    /// The number of acknowledged increments of each site.
+    var totals: [String: Int] { accounts.mapValues(\.acknowledged) }
 
     /// Returns what is wrong with the value that a converged server shows, or nil.
     func check(_ value: Int64, at site: String) -> String? {
-        guard let account = accounts[site], !account.isExempt else { return nil }
-        if value < 0 { return "\(-value) were sold that were not there" }
+        guard let account = accounts[site] else { return nil }
         let range = (account.sum - account.pending.taken)...(account.sum + account.pending.added)
         return range.contains(value) ? nil : "\(value) are left, and not \(range)"
     }

@@ -28,17 +28,20 @@ package struct Expectation: Sendable, Equatable, CustomStringConvertible {
     private enum Fact: Equatable {
         case property(Property)
         case relation(Relation, to: String)
+        case stock(Int64)
     }
 
     private let fact: Fact
     package let description: String
 
-    /// Parses `PROPERTY` or `RELATION NODE`.
+    /// Parses `PROPERTY`, `RELATION NODE` or `stock VALUE`.
     init?(_ words: [String]) {
         if words.count == 1, let property = Property(rawValue: words[0]) {
             fact = .property(property)
         } else if words.count == 2, let relation = Relation(rawValue: words[0]) {
             fact = .relation(relation, to: words[1])
+        } else if words.count == 2, words[0] == "stock", let value = Int64(words[1]) {
+            fact = .stock(value)
         } else {
             return nil
         }
@@ -56,6 +59,8 @@ package struct Expectation: Sendable, Equatable, CustomStringConvertible {
         case .property(.delivered): holds = Self.unsentCount(engine, at: now) == 0
         case .property(.intact): holds = try store.damageCount() == 0
         case .property(.currentSecret): holds = store.identity.secrets.newest == secret
+        case .stock(let value):
+            holds = try CounterClients.value(of: StockAudit.key, at: node) == value
         case .relation(let relation, let name):
             guard let other = fleet.node(named: name) else {
                 throw RunFailure(reason: "the scenario names '\(name)', which is not there")

@@ -8,7 +8,7 @@ struct FinalAudit {
     let fleet: Fleet
     let history: History
     let apps: Apps
-    let counters: CounterClients
+    let workload: Workload
     let consumers: FeedConsumers
 
     /// - Throws: `RunFailure` for the first broken guarantee.
@@ -18,7 +18,7 @@ struct FinalAudit {
         for node in members where !consumers.isConnected(to: node) { consumers.connect(to: node) }
         let violation: String? =
             try checkRecords(at: members) ?? consumers.checkRoaming(at: members)
-            ?? counters.check(at: members) ?? consumers.checkConnectors(at: members)
+            ?? workload.check(at: members) ?? consumers.checkConnectors(at: members)
         if let violation { throw RunFailure(reason: violation) }
     }
 

@@ -15,12 +15,16 @@ final class History {
 
     var oracle = Oracle()
     /// The bounded counter of each site.
-    var sales = CounterLedger()
+    let stock: StockAudit
+    /// The sites at which a fault may have lost or bypassed the fence of a refused request.
+    var unfencedSites: Set<String> = []
     /// The busy counter of each site.
     var rush = CounterLedger()
     private var retriable: [Oracle.DiskID: [Retriable]] = [:]
     private var disksWithLoss: Set<Oracle.DiskID> = []
     private var heldWhenCorrupted: [Oracle.DiskID: Set<Oracle.WriteID>] = [:]
+
+    init(stock: StockAudit) { self.stock = stock }
 
     /// Whether any database has been corrupted. Its server may relay a log without the records that
     /// it cannot read, and the receiver then believes that its feed is complete. `Checkpoints`
@@ -42,12 +46,24 @@ final class History {
     /// Records that a disk may have lost every write except `kept`.
     func recordLoss(
         at node: SimulatedNode, keeping kept: Set<Oracle.WriteID> = [],
-        because reason: Exemption = .lostDisk
+        because reason: Exemption = .lostDisk, fault: StockLedger.Fault = .silent
     ) {
         disksWithLoss.insert(node.index)
         retriable[node.index] = nil
         oracle.lose(node.index, but: kept, because: reason)
-        sales.exempt(node.site)
+        stock.record(fault, at: node)
+        unfencedSites.insert(node.site)
+    }
+
+    func recordEmptyDisk(at node: SimulatedNode) {
+        recordLoss(at: node, fault: .evident)
+        stock.writeOff(node)
+    }
+
+    /// Call this once the fleet knows of the revocation.
+    func recordRevocation(of node: SimulatedNode) {
+        stock.writeOff(node)
+        unfencedSites.insert(node.site)
     }
 
     func hasLostData(_ node: SimulatedNode) -> Bool { disksWithLoss.contains(node.index) }

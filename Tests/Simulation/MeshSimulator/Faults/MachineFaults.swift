@@ -39,7 +39,7 @@ final class MachineFaults {
     func wipe(_ node: SimulatedNode) {
         servers.crash(node)
         node.disk.wipe()
-        history.recordLoss(at: node)
+        history.recordEmptyDisk(at: node)
     }
 
     func hasImage(of node: SimulatedNode) -> Bool { images[node.index] != nil }
@@ -51,6 +51,14 @@ final class MachineFaults {
         // An operator may also copy the files back without rebooting the machine.
         if scheduler.chance(0.5) { servers.crash(node) } else { servers.kill(node) }
         restore(image, at: node)
+    }
+
+    /// Puts the image back file by file, as `cp -a` does. The server can notice that.
+    func restoreFiles(of node: SimulatedNode) {
+        guard let image = images[node.index] else { return }
+        restoreImage(of: node)
+        node.inode += 1
+        if !image.isCorrupt { history.stock.record(.evident, at: node) }
     }
 
     private func image(of node: SimulatedNode) -> Image {
@@ -99,7 +107,8 @@ final class MachineFaults {
     /// Starts a second machine from a copy of the disk.
     func clone(_ node: SimulatedNode) {
         let clone: SimulatedNode = fleet.addClone(of: node)
-        history.sales.exempt(node.site)
+        history.unfencedSites.insert(node.site)
+        clone.inode = node.inode
         clone.disk.restore(node.disk.image)
         clone.isCorrupt = node.isCorrupt
         history.oracle.place(history.oracle.held(on: node.index), on: clone.index)
@@ -112,7 +121,7 @@ final class MachineFaults {
     private func scrap(_ node: SimulatedNode) {
         servers.retire(node)
         node.disk.wipe()
-        history.recordLoss(at: node)
+        history.recordEmptyDisk(at: node)
     }
 
     // MARK: Enrolment

@@ -82,7 +82,7 @@ struct RandomFaults {
         case 12: perform(.image(name))
         case 13:
             let wipes: Bool = !machines.hasImage(of: node) || scheduler.chance(0.5)
-            perform(wipes ? .wipe(name) : .restore(name))
+            perform(wipes ? .wipe(name) : scheduler.pick([.restore(name), .copyBack(name)]))
             later(.start(name))
         case 14: perform(.sleep(name, years: 3))
         case 15: sometimesRevoke(node)

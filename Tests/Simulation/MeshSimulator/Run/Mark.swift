@@ -100,6 +100,10 @@ package enum Mark: String, CaseIterable, Sendable {
     case rightsGiven = "rights-given"
     /// Nothing was left of a counter.
     case soldOut = "sold-out"
+    /// A receipt got a number.
+    case numbered
+    /// A server deleted a key whose time to live had passed.
+    case expired
     /// A delayed attempt met the fence of its refused retry.
     case fenced
     /// A follower of a feed was told to begin anew.

@@ -18,6 +18,14 @@ package struct Scenario: Sendable {
         case delay(node: String, namespace: String, count: Int)
         /// A node takes so many increments of one counter, and a neighbour takes some of them too.
         case rush(node: String, count: Int)
+        /// The centre adds to a site's bounded counter.
+        case supply(site: String, amount: Int)
+        /// So many customers each try to take one from the bounded counter.
+        case sell(node: String, count: Int)
+        /// An operator releases the rights of a node that is down, through another.
+        case release(String, through: String)
+        /// The files of a node's image are copied back.
+        case copyBack(String)
         /// A site's line to all others breaks, or is mended.
         case wan(site: String, isCut: Bool)
         /// Only what a site sends is lost, or only what it is sent.
@@ -205,6 +213,7 @@ package struct Scenario: Sendable {
         case ("wipe", 1): return .wipe(rest[0])
         case ("image", 1): return .image(rest[0])
         case ("restore", 1): return .restore(rest[0])
+        case ("copyback", 1): return .copyBack(rest[0])
         case ("snapshot", 1): return .snapshot(rest[0])
         case ("rewind", 1): return .rewind(rest[0])
         case ("revert", 1): return .revert(rest[0])
@@ -248,6 +257,7 @@ package struct Scenario: Sendable {
     private static func trustChange(_ verb: String, _ rest: [String]) -> Action? {
         switch (verb, rest.count) {
         case ("revoke", 2): .revoke(rest[0], through: rest[1])
+        case ("release", 2): .release(rest[0], through: rest[1])
         case ("secret", 1): .secret(rest[0])
         case ("rotate", 1...2): .rotate(rest[0], excluding: rest.dropFirst().first)
         case ("seed", 2): .seed(rest[0], through: rest[1])
@@ -267,6 +277,8 @@ package struct Scenario: Sendable {
         case ("write", 3): return .write(node: rest[0], namespace: rest[1], count: count)
         case ("delay", 3): return .delay(node: rest[0], namespace: rest[1], count: count)
         case ("retry", 2): return .retry(node: rest[0], count: count)
+        case ("supply", 2): return .supply(site: rest[0], amount: count)
+        case ("sell", 2): return .sell(node: rest[0], count: count)
         case ("rush", 2): return .rush(node: rest[0], count: count)
         default: return nil
         }

@@ -19,8 +19,7 @@ extension Apps {
     func shown(
         _ state: KeyState?, of key: RecordKey, in scope: Scope
     ) -> [Oracle.Cell: [Oracle.WriteID]] {
-        // What shops sell is judged by itself.
-        if scope.namespace == CounterClients.namespace { return [:] }
+        if Self.checkedElsewhere.contains(scope.namespace) { return [:] }
         switch Self.namespaces[scope.namespace]?.merge {
         case .counter:
             let cell = Self.cell(scope, key)

@@ -21,7 +21,14 @@ final class Apps {
         "desk": NamespacePolicy(audience: .site, writers: .site, merge: .register),
         "stock": NamespacePolicy(audience: .site, writers: .site, merge: .counter),
         "cards": NamespacePolicy(audience: .all, writers: .any, merge: .fields),
-        CounterClients.namespace: NamespacePolicy(audience: .site, writers: .site, merge: .counter),
+        CounterClients.namespace: NamespacePolicy(audience: .site, writers: .any, merge: .counter),
+        HoldClients.namespace: NamespacePolicy(audience: .site, writers: .site, merge: .register),
+        ReceiptClients.namespace: NamespacePolicy(audience: .site, writers: .site, merge: .log),
+    ]
+
+    /// The namespaces that their own clients check instead of the oracle.
+    static let checkedElsewhere: Set<String> = [
+        CounterClients.namespace, HoldClients.namespace, ReceiptClients.namespace,
     ]
 
     /// The scope that every server writes.

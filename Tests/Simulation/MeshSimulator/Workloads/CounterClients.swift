@@ -7,13 +7,12 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// The clients of two counters per site, which a `CounterLedger` checks instead of the oracle.
+/// The clients of two counters per site, which ledgers check instead of the oracle.
 ///
 /// One counter is bounded below by zero. The other takes more increments than a counter's record
 /// can list, some of them at two servers.
 struct CounterClients {
     static let namespace: String = "seats"
-    private static let boundedKey: String = "seat"
     private static let busyKey: String = "busy"
 
     let scheduler: Scheduler
@@ -30,23 +29,31 @@ struct CounterClients {
                 policy.writers != .central || node.site == "centre"
             else { return }
             let amount = Int64(scheduler.draw(in: 1...4) * (scheduler.draw(below: 4) == 0 ? 3 : -1))
-            let write = Write(.increment(amount, hasFloor: true), try RecordKey(Self.boundedKey))
-            let request: WriteRequest = request(write, named: "sale", under: policy, at: node)
-            history.sales.recordRequest(amount, at: node.site)
-            servers.write(request, at: node) { response in
-                switch response {
-                case .success:
-                    history.sales.recordResponse(amount, at: node.site, isApplied: true)
-                    let excess: Int64 = history.sales.oversold(at: node.site)
-                    if excess > 0 { log.fail("\(node.name) sold \(excess) that were not there") }
-                case .failure(let error):
-                    if case .floor = error { log.mark(.soldOut) }
-                    guard error.isDefiniteRefusal else { return }
-                    history.sales.recordResponse(amount, at: node.site, isApplied: false)
-                }
-            }
+            add(amount, toStockOf: node.site, at: node)
             if amount == -1 { try payWithEmptyCard(at: node, under: policy) }
         } catch { servers.storeFailed(at: node, with: error) }
+    }
+
+    /// Changes a site's bounded counter through one of its servers, or through the centre.
+    func add(_ amount: Int64, toStockOf site: String, at node: SimulatedNode) {
+        guard let key = node.readStore(reportingTo: log, { _ in try RecordKey(StockAudit.key) })
+        else { return }
+        let name: String = "sale \(scheduler.draw())"
+        let request = WriteRequest(
+            scope: StockAudit.scope(of: site),
+            writes: [Write(.increment(amount, hasFloor: true), key)],
+            idempotency: (name, Blake2b.hash(Array(name.utf8))))
+        let id: StockLedger.ID = Increment.name(of: RequestName.name(of: name), at: 0)
+        history.stock.ledgers[site, default: StockLedger()].request(id, amount: amount)
+        servers.write(request, at: node) { response in
+            switch response {
+            case .success: history.stock.ledgers[site]?.respond(to: id, isApplied: true)
+            case .failure(let error):
+                if case .floor = error { log.mark(.soldOut) }
+                guard error.isDefiniteRefusal else { return }
+                history.stock.ledgers[site]?.respond(to: id, isApplied: false)
+            }
+        }
     }
 
     /// Retries a payment whose first attempt reaches a neighbour, at once or late, after a top-up.
@@ -60,7 +67,8 @@ struct CounterClients {
             Write(.increment(-1, hasFloor: true), card), named: "payment", under: policy, at: node)
         var (isApplied, isRefused) = (false, false)
         let check = {
-            guard isApplied, isRefused, !other.isRetired, !history.sales.isExempt(node.site) else {
+            guard isApplied, isRefused, !other.isRetired, !history.unfencedSites.contains(node.site)
+            else {
                 return
             }
             log.fail("\(other.name) applied a payment that \(node.name) refused for good")
@@ -118,14 +126,15 @@ struct CounterClients {
 
     /// Returns how a converged server's counters differ from their ledgers, or nil.
     func check(at nodes: [SimulatedNode]) throws -> String? {
-        for node in nodes {
-            guard let value = try value(of: Self.boundedKey, at: node),
-                let violation = history.sales.check(value, at: node.site)
+        for node in nodes { history.stock.read(node) }
+        for node in nodes where node.isUp {
+            guard let ledger = history.stock.ledgers[node.site],
+                let violation = ledger.check(try Self.value(of: StockAudit.key, at: node) ?? 0)
             else { continue }
             return "\(node.name): \(violation)"
         }
         for node in nodes where reconcilesRetries(at: node.site) {
-            guard let value = try value(of: Self.busyKey, at: node),
+            guard let value = try Self.value(of: Self.busyKey, at: node),
                 let violation = history.rush.check(value, at: node.site)
             else { continue }
             return "\(node.name), '\(Self.busyKey)': \(violation)"
@@ -133,11 +142,11 @@ struct CounterClients {
         return nil
     }
 
-    /// The acknowledged increments of both counters, and how many of them `check` ignores.
+    /// The acknowledged increments of the busy counter, and how many of them `check` ignores.
     var increments: (total: Int, exempt: Int) {
-        let (sales, rush) = (history.sales.totals, history.rush.totals)
-        let exempt = sales.filter(\.isExempt) + rush.filter { !reconcilesRetries(at: $0.site) }
-        return ((sales + rush).map(\.count).reduce(0, +), exempt.map(\.count).reduce(0, +))
+        let totals: [String: Int] = history.rush.totals
+        let exempt: [String: Int] = totals.filter { !reconcilesRetries(at: $0.key) }
+        return (totals.values.reduce(0, +), exempt.values.reduce(0, +))
     }
 
     private func reconcilesRetries(at site: String) -> Bool {
@@ -145,10 +154,8 @@ struct CounterClients {
     }
 
     /// A malformed value reads as `Int64.min`, which no ledger accepts.
-    private func value(of key: String, at node: SimulatedNode) throws -> Int64? {
-        guard let store = node.store, let policy = try store.policies.current(of: Self.namespace),
-            let state = try store.get(
-                try RecordKey(key), in: policy.scope(of: Self.namespace, site: node.site))
+    static func value(of key: String, at node: SimulatedNode) throws -> Int64? {
+        guard let state = try node.store?.get(RecordKey(key), in: StockAudit.scope(of: node.site))
         else { return nil }
         let text = String(decoding: state.value?.record.body ?? [], as: UTF8.self)
         return Int64(text.dropFirst(#"{"value":"#.count).dropLast()) ?? .min

@@ -67,13 +67,25 @@ final class MeshOperator {
         return WriteRequest(scope: NamespacePolicy.scope, writes: [write])
     }
 
+    // MARK: Rights
+
+    /// Releases the counter rights of a server that is switched off.
+    func releaseRights(of node: SimulatedNode, through other: SimulatedNode) {
+        let request: WriteRequest? = other.readStore(reportingTo: log) {
+            try $0.rights.request(releasing: [node.id], restoring: [other.id])
+        }
+        guard let request, !node.isUp else {
+            return log.fail("a release needs \(node.name) down and \(other.name) up")
+        }
+        servers.write(request, at: other)
+    }
+
     // MARK: Revocations
 
     /// Revokes a server, whose logs end where `witness` has them. The server keeps running.
     ///
     /// The operator tries again each second while the witness is down or cannot read its store.
     func revoke(_ node: SimulatedNode, through witness: SimulatedNode, tries: Int = 30) {
-        history.sales.exempt(node.site)
         let evidence = witness.readStore(reportingTo: log) { store in
             (
                 try store.revocations.planCutoffs(of: node.id, before: nil),
@@ -90,6 +102,7 @@ final class MeshOperator {
         }
         let revocations = trust.revocations(of: node.identity.certificate, cuts: logs.map(\.cut))
         for revocation in revocations { fleet.record(revocation) }
+        history.recordRevocation(of: node)
         history.oracle.revoke(fleet.disks(of: node), witness: shown)
         for revocation in revocations { servers.importRevocation(revocation, at: witness) }
     }

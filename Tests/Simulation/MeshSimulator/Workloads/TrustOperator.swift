@@ -28,7 +28,7 @@ struct TrustOperator {
     func rotateKey(at node: SimulatedNode, excluding excluded: SimulatedNode?) {
         if let excluded {
             fleet.exclude(excluded)
-            history.sales.exempt(excluded.site)
+            history.recordRevocation(of: excluded)
             history.oracle.revoke(fleet.disks(of: excluded), witness: [:])
         }
         do {

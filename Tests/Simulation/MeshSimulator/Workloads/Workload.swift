@@ -8,10 +8,21 @@ struct Workload {
     let fleet: Fleet
     let clients: Clients
     let counters: CounterClients
+    let holds: HoldClients
+    let receipts: ReceiptClients
 
     func write(to namespace: String, at node: SimulatedNode) {
-        if namespace == CounterClients.namespace { return counters.sell(at: node) }
-        clients.write(to: [namespace], at: node)
+        switch namespace {
+        case CounterClients.namespace: counters.sell(at: node)
+        case HoldClients.namespace: holds.write(at: node)
+        case ReceiptClients.namespace: receipts.write(at: node)
+        default: clients.write(to: [namespace], at: node)
+        }
+    }
+
+    /// Returns what the clients with checks of their own find wrong in a converged mesh, or nil.
+    func check(at nodes: [SimulatedNode]) throws -> String? {
+        try counters.check(at: nodes) ?? holds.check(at: nodes) ?? receipts.check(at: fleet.centre)
     }
 
     /// Sends a random request to a random server about every 400 ms.

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshOracle
+import Testing
+
+/// Disk 0 is the centre and disk 1 a shop's server, which has sold both of its two seats.
+@Suite("The stock ledger") struct StockLedgerTests {
+    private var ledger: StockLedger = StockLedger()
+
+    init() {
+        ledger.replicas = [0, 1]
+        ledger.centres = [0]
+        _ = add(2, as: 1, to: [])
+        _ = add(-1, as: 2, to: [1])
+        _ = add(-1, as: 3, to: [1, 2])
+    }
+
+    private mutating func add(_ amount: Int64, as id: UInt64, to held: Set<UInt64>) -> String? {
+        ledger.request(id, amount: amount)
+        ledger.respond(to: id, isApplied: true)
+        return ledger.observe(held.union([id]), on: 1)
+    }
+
+    @Test(arguments: [StockLedger.Fault.evident, .silent])
+    mutating func `excuses reselling a replicated sale only after a silent fault`(
+        fault: StockLedger.Fault
+    ) {
+        ledger.observe([1, 2, 3], on: 0)
+        ledger.observe([1], on: 1, after: fault)
+        let resale: String? = add(-1, as: 4, to: [1])
+        #expect((resale == nil) == (fault == .silent))
+        #expect(ledger.exemptCount == (fault == .silent ? 1 : 0))
+        let afterCatchUp: String? = add(-1, as: 5, to: [1, 2, 3, 4])
+        #expect(afterCatchUp != nil)
+    }
+
+    @Test mutating func `exempts only the sale that was lost`() {
+        ledger.observe([1, 2], on: 0)
+        ledger.observe([], on: 1, after: .evident)
+        #expect(ledger.exemptCount == 1 && ledger.check(1) == nil && ledger.check(2) != nil)
+        let resales: [String?] = [add(-1, as: 4, to: [1, 2]), add(-1, as: 5, to: [1, 2, 4])]
+        #expect(resales == [nil, "sold 1 that were not there"])
+    }
+
+    @Test mutating func `excuses no loss without a fault`() {
+        ledger.observe([1], on: 1)
+        #expect(ledger.exemptCount == 0 && ledger.check(2) != nil)
+    }
+}
