@@ -94,7 +94,7 @@ def duration(seconds: float | None) -> str:
 
 
 def line(name: str, verdict: str, cells: Sequence[str]) -> str:
-    return f"{name:28}{verdict:7}" + "".join(f"{cell:>10}" for cell in cells)
+    return f"{name:36}{verdict:7}" + "".join(f"{cell:>10}" for cell in cells)
 
 
 def show(row: Row, result: Result) -> None:
@@ -123,7 +123,7 @@ def main() -> int:
     options, rows = parse()
     if options.list:
         for row in rows:
-            print(f"{row.name:28}{row.harm.name.lower():10}{(row.inject.__doc__ or '').splitlines()[0]}")
+            print(f"{row.name:36}{row.harm.name.lower():10}{(row.inject.__doc__ or '').splitlines()[0]}")
         return 0
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     print(line("row", "result", COLUMNS), flush=True)

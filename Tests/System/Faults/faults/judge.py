@@ -99,9 +99,13 @@ class Truth:
         return server != CENTRE or observer == CENTRE or self.harm is not Harm.OUTDATED
 
 
+def _is_central(server: str) -> bool:
+    return site_of(server) == site_of(CENTRE)
+
+
 def is_in_scope(server: str, observer: str) -> bool:
     """The centre reports on every server, and a shop on its own servers and the centre."""
-    return site_of(CENTRE) in (site_of(server), site_of(observer)) or site_of(server) == site_of(observer)
+    return _is_central(server) or _is_central(observer) or site_of(server) == site_of(observer)
 
 
 def judge(answers: Iterable[Answer], truth: Truth) -> list[Finding]:
@@ -151,7 +155,7 @@ def _why_unwell(server: str, aspect: Aspect, observer: str, truth: Truth) -> str
         return refusal
     if aspect is Aspect.CONTENT:
         # An observer that is cut off cannot know of a newer release.
-        is_known = not truth.are_severed(observer, CENTRE) and (server != CENTRE or observer == CENTRE)
+        is_known = not truth.are_severed(observer, CENTRE) and (_is_central(observer) or not _is_central(server))
         return "it does not serve the newest release" if is_known and server in truth.outdated else None
     if not truth.is_visible(server, observer):
         return None
