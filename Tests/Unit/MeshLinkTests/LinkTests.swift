@@ -309,6 +309,17 @@ struct Pair: ~Copyable {
         #expect(try LinkMessage(decoding: message.encoded) == message)
     }
 
+    @Test func `has at most three valid addresses`() throws {
+        let head: [UInt8] = [100] + Array(repeating: 0, count: 32)
+        let entry: [UInt8] = [13] + Array("10.0.0.1:7374".utf8)
+        let address = try #require(Address(host: "10.0.0.1", port: 7374))
+        #expect(try LinkMessage(decoding: head + [1] + entry) == .addresses(.zero, [address]))
+        let tooMany: [UInt8] = [4] + repeatElement(entry, count: 4).joined()
+        for rest in [tooMany, [1, 0]] {
+            #expect(throws: WireError.self) { try LinkMessage(decoding: head + rest) }
+        }
+    }
+
     @Test func `of an unknown even type is skipped, of an odd one closes`() throws {
         #expect(try LinkMessage(decoding: [200, 1, 2, 3]) == .unknown(200))
         #expect(throws: WireError.invalid("message type 201")) { try LinkMessage(decoding: [201]) }
