@@ -123,7 +123,7 @@ package struct Engine {
         case .commitFound(nil, let log, let end): acknowledger.measured(log, end: end)
         case .commitFound(.some, let log, let end):
             witness.measured(log, end: end, isDraining: departure.isDraining, &out)
-        case .seekRights, .rightsChanged, .transferred, .fence, .fenceDecided:
+        case .seekRights, .rightsChanged, .transferred, .fence, .fenceDecided, .stopping:
             negotiator.handle(input, routes: routes, centres: centres, now: now, &out)
         case .writeTimerFired: expireWrites(now)
         case .recalledDelivery(let logs): delivery.restore(logs, now: now)
@@ -188,9 +188,9 @@ package struct Engine {
                 request: bytes, on: link, isRevoked: isRevoked, isDraining: departure.isDraining,
                 links: links, membership: membership, &out)
         case .holding(let bytes): try receive(Holding(fromPeer: bytes), on: link)
-        case .rights, .routedRights, .fence, .fenced:
+        case .rights, .routedRights, .fence, .fenced, .stopping, .acceptsRights:
             try negotiator.receive(
-                message, on: link, routes: routes, isRevoked: isRevoked, now: now, &out)
+                message, on: link, routes: routes, roster: roster, host: selfCheck, now: now, &out)
         case .delivered(let positions) where positions.isEmpty && link.isSameSite:
             gateway.receiveSaturationNotice(from: link.node, now: now)
         case .delivered(let positions):

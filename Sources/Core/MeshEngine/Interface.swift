@@ -94,6 +94,8 @@ package enum Input: Sendable {
     case seekRights(RightsSearch.Want)
     /// The store has changed its directory of the holders of counter rights.
     case rightsChanged(RightsDirectory.Update)
+    /// Begins the handover of counter rights before a shutdown. The response is `readyToStop`.
+    case stopping
     /// The response is `fenceRoundEnded`.
     case fence(FenceRound)
     /// A waiting write, or a request for rights, may have timed out.
@@ -250,6 +252,10 @@ package enum Effect: Sendable {
     case acknowledged(UInt64, Acknowledgements.Reached)
     /// A round is complete if every neighbour has stored the fence.
     case fenceRoundEnded(UInt64, isComplete: Bool)
+    /// The handover of counter rights has ended. This repeats until the host stops the engine.
+    case readyToStop
+    /// Gives away or accepts shares of counter rights. This repeats until it is done.
+    case moveShares([ShareMove])
     /// The response to `handOver`.
     case handedOver(HandOver)
     /// A line for the operator's log.

@@ -14,13 +14,15 @@ package struct EngineDriver {
     private let writes: WriteCoordinator
     private let rebalancer: RightsRebalancer
     private let catchUp: CatchUpMonitor
+    private let shares: ShareMover
 
     init(
         _ engine: Engine, store: Store, scheduler: any RuntimeScheduler,
         requests: StoreRequestQueue, writes: WriteCoordinator, rebalancer: RightsRebalancer,
-        catchUp: CatchUpMonitor
+        catchUp: CatchUpMonitor, shares: ShareMover
     ) {
         self.catchUp = catchUp
+        self.shares = shares
         self.rebalancer = rebalancer
         (self.engine, self.store, self.scheduler) = (engine, store, scheduler)
         (self.requests, self.writes) = (requests, writes)
@@ -76,6 +78,8 @@ package struct EngineDriver {
         case .rightsChanged(let update):
             store.rights.apply(update)
             rebalancer.note(update, now: scheduler.now)
+        case .moveShares(let moves): for move in moves { shares.perform(move) }
+        case .readyToStop: shares.resumeStop()
         case .correctClock(let offset):
             host.report(.clockCorrected(by: offset))
             store.correctClock(by: offset.nanoseconds / 1_000_000)

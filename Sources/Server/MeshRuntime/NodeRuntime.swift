@@ -11,7 +11,8 @@ internal import Synchronization
 ///
 /// A host calls `start`, opens its ports, and calls `makeDriver`. It then calls `tick` several
 /// times a second and passes each posted input to the driver. At the end it calls
-/// `EngineDriver.stop` and `stop`.
+/// `prepareToStop` unless it has failed or restarts at once, and then `EngineDriver.stop` and
+/// `stop`.
 package final class NodeRuntime: Sendable {
     /// What the engine needs from the host's settings.
     package struct Settings: Sendable {
@@ -34,6 +35,7 @@ package final class NodeRuntime: Sendable {
     private let catchUp: CatchUpMonitor
     private let republisher: Republisher
     private let rebalancer: RightsRebalancer
+    private let shares: ShareMover
     private let wasDiskFailing = Atomic<Bool>(false)
 
     /// This blocks on the disk. It must return before the store takes a request.
@@ -48,6 +50,7 @@ package final class NodeRuntime: Sendable {
         requests = StoreRequestQueue(store: store, scheduler: scheduler)
         republisher = Republisher(store: store)
         rebalancer = RightsRebalancer(store: store)
+        shares = ShareMover(store: store, scheduler: scheduler)
     }
 
     /// Connects the store to the engine, and posts what earlier processes have stored.
@@ -100,7 +103,7 @@ package final class NodeRuntime: Sendable {
             tuning: settings.tuning, seed: random(), now: now)
         return EngineDriver(
             engine, store: store, scheduler: scheduler, requests: requests, writes: writes,
-            rebalancer: rebalancer, catchUp: catchUp)
+            rebalancer: rebalancer, catchUp: catchUp, shares: shares)
     }
 
     /// Advances the timers of the store and the engine.
@@ -127,6 +130,15 @@ package final class NodeRuntime: Sendable {
         if wasDiskFailing.exchange(isFailing, ordering: .relaxed), !isFailing {
             scheduler.post(.syncNow)
         }
+    }
+
+    /// Hands this server's counter rights to a neighbour, while the host keeps the engine running.
+    ///
+    /// The host may stop at any moment, and should after `RightsHandover.timeout`.
+    ///
+    /// - Parameter done: is called at most once, on any thread.
+    package func prepareToStop(done: @escaping @Sendable () -> Void) {
+        shares.prepareToStop(done: done)
     }
 
     /// Responds to every waiting write, and drops the store requests that have not begun.

@@ -22,7 +22,7 @@ extension Store {
         package var fleetChanged: @Sendable (FleetState) -> Void = { _ in }
         /// Records have rotted, and are missing: others may have them.
         package var damaged: @Sendable () -> Void = {}
-        /// The servers whose counter rights are released have changed.
+        /// The servers whose counter rights are released or handed over have changed.
         package var rightsReleased: @Sendable (RightsDirectory.Update) -> Void = { _ in }
         /// The disk failed; no further write will be acknowledged.
         package var failed: @Sendable (StoreError) -> Void = { _ in }

@@ -50,6 +50,7 @@ struct ActionRunner {
 
         case .start(let name): on(name) { servers.start($0) }
         case .stop(let name): on(name, servers.stop)
+        case .shutDown(let name): on(name, servers.shutDown)
         case .kill(let name): on(name, servers.kill)
         case .pause(let name): on(name, servers.pause)
         case .resume(let name): on(name, servers.resume)

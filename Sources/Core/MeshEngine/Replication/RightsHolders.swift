@@ -85,10 +85,7 @@ struct RightsHolders {
     ) {
         collectLastSales(links: links, replicator: &replicator)
         func isInSync(_ link: Link) -> Bool {
-            if let proof = replicator.progress.lastInSync(link.node), proof >= link.since {
-                return true
-            }
-            return now.since(link.since) >= Self.settlingTime && replicator.isSettled(link.id)
+            Self.isInSync(link, replicator: replicator, now: now)
         }
         // Only the heir is sure to have all claims. Others act for it, as it may predate releases.
         func hasHeirsClaims() -> Bool {
@@ -108,6 +105,13 @@ struct RightsHolders {
             return links.link(to: server.node).map(isInSync) ?? (uptime >= Self.linkTimeout)
         }
         if isInformed || uptime >= Self.syncTimeout { publish(.starting(false), &out) }
+    }
+
+    static func isInSync(_ link: Link, replicator: Replicator, now: Instant) -> Bool {
+        if let proof = replicator.progress.lastInSync(link.node), proof >= link.since {
+            return true
+        }
+        return now.since(link.since) >= settlingTime && replicator.isSettled(link.id)
     }
 
     /// A server that dies may have sent its last sales to only one neighbour. Its likely heir

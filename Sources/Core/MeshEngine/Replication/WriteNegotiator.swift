@@ -11,6 +11,7 @@ internal import MeshTrust
 struct WriteNegotiator {
     private var rights: RightsBroker
     private var fences: FenceBroker = FenceBroker()
+    private var handover: HandoverBroker = HandoverBroker()
 
     init(own: Certificate, limits: EngineLimits) { rights = RightsBroker(own: own, limits: limits) }
 
@@ -21,6 +22,7 @@ struct WriteNegotiator {
         switch input {
         case .seekRights(let want): rights.seek(want, routes: routes, now: now, &out)
         case .rightsChanged(let update): rights.holders.apply(update)
+        case .stopping: handover.stop(rights.holders.directory, now: now, &out)
         case .transferred(let id): rights.requestDecided(on: id)
         case .fence(let round):
             let all = FenceBroker.neighbours(of: links.own, in: routes.membership, centres: centres)
@@ -33,15 +35,20 @@ struct WriteNegotiator {
     }
 
     mutating func receive(
-        _ message: LinkMessage, on link: Link, routes: RightsRoutes, isRevoked: Bool, now: Instant,
-        _ out: inout Output
+        _ message: LinkMessage, on link: Link, routes: RightsRoutes, roster: Roster,
+        host: SelfCheck, now: Instant, _ out: inout Output
     ) throws(PeerFault) {
+        let isRevoked: Bool = roster.isSelfRevoked
         switch message {
         case .rights where isRevoked, .routedRights where isRevoked: out.count(.rightsRefused)
         case .rights(let bytes):
             try rights.receive(request: bytes, on: link, own: routes.links.own, now: now, &out)
         case .routedRights(let bytes):
             try rights.receive(routed: bytes, on: link, routes: routes, now: now, &out)
+        case .stopping, .acceptsRights:
+            // In a large site, the owner of a share might never link with its holder again.
+            let isAble: Bool = !host.isDiskFailing && !isRevoked && !routes.membership.isLargeSite
+            handover.receive(message, on: link, isAble: isAble, &out)
         default: try fences.receive(message, on: link, &out)
         }
     }
@@ -64,8 +71,13 @@ struct WriteNegotiator {
     ) {
         fences.tick(now: now, &out)
         rights.holders.tick(links: routes.links, replicator: &replicator, now: now, &out)
+        handover.tick(
+            rights.holders.directory, links: routes.links, replicator: &replicator, now: now, &out)
         rights.tick(routes: routes, now: now, &out)
     }
 
-    mutating func remove(_ id: LinkID) { rights.remove(id) }
+    mutating func remove(_ id: LinkID) {
+        rights.remove(id)
+        handover.remove(id)
+    }
 }

@@ -70,6 +70,10 @@ package enum LinkMessage: Hashable, Sendable {
     case rights([UInt8])
     /// The same request between servers that are not linked.
     case routedRights([UInt8])
+    /// The sender is about to stop, and looks for a neighbour to take its counter rights.
+    case stopping
+    /// The response to `stopping`.
+    case acceptsRights(Bool)
     /// What a server says of itself, and how many milliseconds ago it did.
     case report(age: UInt32, [UInt8])
     /// The sender pays for traffic on this link: both ends keep idle traffic low.
@@ -158,6 +162,8 @@ package enum LinkMessage: Hashable, Sendable {
         case fence = 90
         case fenced = 92
         case addresses = 100
+        case stopping = 102
+        case acceptsRights = 104
     }
 
     /// The type byte and the fields.
@@ -198,6 +204,8 @@ package enum LinkMessage: Hashable, Sendable {
         case .window(let count): Self.put(&writer, .window) { $0.u32(count) }
         case .want(let bytes): Self.put(&writer, .want) { $0.append(bytes) }
         case .holding(let bytes): Self.put(&writer, .holding) { $0.append(bytes) }
+        case .stopping: Self.put(&writer, .stopping) { _ in }
+        case .acceptsRights(let does): Self.put(&writer, .acceptsRights) { $0.u8(does ? 1 : 0) }
         case .routedRights(let bytes): Self.put(&writer, .routedRights) { $0.append(bytes) }
         case .rights(let bytes): Self.put(&writer, .rights) { $0.append(bytes) }
         case .report(let age, let bytes):
@@ -279,6 +287,8 @@ package enum LinkMessage: Hashable, Sendable {
         case .key: self = .key(try reader.bytes32())
         case .window: self = .window(try reader.u32())
         case .want: self = .want(try reader.take(reader.left))
+        case .stopping: self = .stopping
+        case .acceptsRights: self = .acceptsRights(try reader.boolean("accepts rights"))
         case .routedRights: self = .routedRights(try reader.take(reader.left))
         case .rights: self = .rights(try reader.take(reader.left))
         case .report: self = .report(age: try reader.u32(), try reader.take(reader.left))

@@ -103,11 +103,12 @@ package struct CounterRights: Sendable {
         return name == succession.suspended ? 0 : amounts[name].map(Self.clamped) ?? 0
     }
 
-    /// The balances, with those of released servers at their heir.
+    /// The balances, with those of released servers at their heir. They pass only one step.
     private var amounts: [UInt64: Int128] {
         var amounts: [UInt64: Int128] = balances
+        for released in succession.heirs.keys { amounts[released] = nil }
         for (released, heir) in succession.heirs {
-            amounts[heir, default: 0] += max(0, amounts.removeValue(forKey: released) ?? 0)
+            amounts[heir, default: 0] += max(0, balances[released] ?? 0)
         }
         return amounts
     }

@@ -42,19 +42,25 @@ package struct RightsDirectory: Sendable {
         case released(Set<NodeID>)
         /// Whether this server has yet to hear from its neighbours since it started.
         case starting(Bool)
+        /// The shares of this site that have ever been handed over, by owner.
+        case custody([NodeID: ShareCustody])
+        /// This server is about to give a share away, and must not use it any more.
+        case surrendered(ShareCustody)
     }
 
     /// Servers that became unreachable within this period are taken to have lost the same uplink.
     private static let outagePeriod: Duration = .seconds(60)
 
-    private let own: NodeID
-    private let site: String
+    let own: NodeID
+    let site: String
     private var sites: [String: [Server]] = [:]
     /// The sites that have a former central server.
     private var formerCentres: Set<String> = []
     package private(set) var partitions: PartitionMap?
     package private(set) var released: Set<NodeID> = []
     package private(set) var isStarting: Bool = false
+    package private(set) var custody: [NodeID: ShareCustody] = [:]
+    private var surrendered: [NodeID: ShareCustody] = [:]
 
     package init(own: NodeID, site: String) { (self.own, self.site) = (own, site) }
 
@@ -68,13 +74,44 @@ package struct RightsDirectory: Sendable {
         case .partitions(let map): partitions = map
         case .released(let nodes): released = nodes
         case .starting(let value): isStarting = value
+        case .custody(let shares): custody = shares
+        case .surrendered(let share): surrendered[share.owner] = share
         }
     }
 
     package func servers(of site: String) -> [Server] { sites[site] ?? [] }
 
-    /// Whether this server must neither spend nor give rights, since an heir may have claimed them.
-    package var isSuspended: Bool { isStarting || released.contains(own) }
+    /// The present servers of this site. A server that never had a neighbour is not listed.
+    package var members: [Server] { servers(of: site).filter { $0.state != .former } }
+
+    package var shares: [ShareCustody] { members.map { custody(of: $0.node) } }
+
+    package func custody(of owner: NodeID) -> ShareCustody {
+        custody[owner] ?? ShareCustody(of: owner, serial: 0, from: owner, to: owner)
+    }
+
+    private func mayUse(_ share: ShareCustody) -> Bool {
+        share.holder == own && share.isAccepted && surrendered[share.owner] != share
+    }
+
+    /// Whether this server must neither spend nor give rights, since another may have claimed them.
+    package var isSuspended: Bool {
+        isStarting || released.contains(own) || !mayUse(custody(of: own))
+    }
+
+    /// For each share that nobody can use, the unreachable server that it depends on.
+    package var blockers: [UInt64: UInt64] {
+        var blockers: [UInt64: UInt64] = [:]
+        for share in shares {
+            // A released server's rights are out of use while its heir is down, even if it is back.
+            let needed: [Server] = [share.holder, share.giver].compactMap { node in
+                released.contains(node) ? heir : members.first { $0.node == node } ?? heir
+            }
+            blockers[CounterCell.Transfer.name(of: share.owner)] =
+                needed.first(where: \.isUnreachable)?.name
+        }
+        return blockers
+    }
 
     /// A release stops having an effect as soon as its server is seen again.
     package var releasedAndAway: [NodeID] {
@@ -105,8 +142,19 @@ package struct RightsDirectory: Sendable {
         for node in releasedAndAway {
             succession.heirs[CounterCell.Transfer.name(of: node)] = heir?.name
         }
+        if !custody.isEmpty { addCustody(to: &succession, in: scope) }
         if isSuspended { succession.suspended = CounterCell.Transfer.name(of: own) }
         return succession
+    }
+
+    /// Custody overrides a release. It leaves out what a central server holds of other sites.
+    private func addCustody(to succession: inout RightsSuccession, in scope: Scope) {
+        if case .site(let owner) = scope.audience, owner != site { return }
+        for share in shares where !share.isWithOwner {
+            let isLent: Bool = share.holder != share.owner && (share.holder != own || mayUse(share))
+            succession.heirs[CounterCell.Transfer.name(of: share.owner)] =
+                isLent ? CounterCell.Transfer.name(of: share.holder) : nil
+        }
     }
 
     private func oldest(of site: String) -> UInt64? {

@@ -6,7 +6,7 @@
 package struct RightsSuccession: Hashable, Sendable {
     /// The successor of each server that was replaced or revoked, or has left.
     var successors: [UInt64: UInt64] = [:]
-    /// The heir of each unreachable server whose rights an operator has released.
+    /// The user of each share that was handed over, or that an operator has released.
     var heirs: [UInt64: UInt64] = [:]
     /// This server, while it has to learn which of its rights an heir has claimed.
     var suspended: UInt64?
@@ -19,6 +19,13 @@ package struct RightsSuccession: Hashable, Sendable {
 
     /// How many servers' rights another one uses.
     package var count: Int { successors.count + heirs.count }
+
+    /// The same succession, but with every share at its owner.
+    package var withoutHeirs: RightsSuccession {
+        var succession: RightsSuccession = self
+        succession.heirs = [:]
+        return succession
+    }
 
     func successor(of name: UInt64) -> UInt64 { successors[name] ?? name }
 

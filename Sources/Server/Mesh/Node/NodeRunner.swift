@@ -4,6 +4,7 @@ internal import Logging
 internal import MeshCore
 internal import MeshEngine
 internal import MeshIndex
+internal import MeshReplication
 internal import MeshRuntime
 internal import MeshStore
 internal import MeshTransport
@@ -56,11 +57,22 @@ struct NodeRunner: Sendable {
                 disk: parts.disk, content: parts.content, changes: parts.changeHub,
                 clock: parts.clock
             ).run(on: loop)
+            if Task.isCancelled { await handOverRights(on: loop) }
             tasks.cancelAll()
             parts.engine.close()
         }
         await shutDown(network)
         if let error = parts.lifecycle.failure { throw error }
+    }
+
+    private func handOverRights(on loop: any EventLoop) async {
+        if parts.lifecycle.shouldStop { return }
+        let (ended, end) = AsyncStream.makeStream(of: Void.self)
+        let timer = loop.scheduleTask(in: TimeAmount(RightsHandover.timeout)) { end.finish() }
+        parts.runtime.prepareToStop { end.finish() }
+        // The present task is cancelled, so it would not wait for the stream itself.
+        await Task { for await _ in ended {} }.value
+        timer.cancel()
     }
 
     /// A new process rebuilds a corrupt database, and waits for a database server.

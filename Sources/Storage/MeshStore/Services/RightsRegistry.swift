@@ -7,9 +7,11 @@ package import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// Holds the `RightsDirectory` that transactions use, and stores the releases of rights.
+/// Holds the `RightsDirectory` that transactions use, and stores releases and handovers.
 package struct RightsRegistry: Sendable {
+    private static let commonPrefix: String = "rights-"
     private static let prefix: String = "rights-released/"
+    private static let pageSize: Int = 500
     private static let releasesMax: Int = 1024
 
     let store: Store
@@ -25,6 +27,80 @@ package struct RightsRegistry: Sendable {
         _ counters: [KeyName], done: @escaping @Sendable (Result<Void, StoreError>) -> Void
     ) {
         store.submit(.rebalanceRights(counters, done))
+    }
+
+    private func counterScopes(of site: String) throws -> [Scope] {
+        let scopes: [Scope] = try store.policies.all().filter { $0.policy.merge == .counter }
+            .map { $0.policy.scope(of: $0.namespace, site: site) }
+        return Set(scopes).sorted().filter { store.fleet.certificate.allows(.read, $0) }
+    }
+
+    /// Counts the counters of this site, and the shared ones, in which some servers have a share.
+    ///
+    /// - Parameters:
+    ///   - groups: for each of those servers, the name under which its counters are counted.
+    ///   - limit: the search ends after about this many counters.
+    package func countCounters(
+        by groups: [UInt64: UInt64], examining limit: Int
+    ) throws -> (counts: [UInt64: Int], isComplete: Bool) {
+        if groups.isEmpty { return ([:], true) }
+        var counts: [UInt64: Int] = [:]
+        var examined: Int = 0
+        for scope in try counterScopes(of: store.appSite) {
+            let succession: RightsSuccession = directory.succession(in: scope).withoutHeirs
+            var page: [KeyState] = []
+            repeat {
+                guard examined < limit else { return (counts, false) }
+                page = try store.states(scope, after: page.last?.key, limit: Self.pageSize)
+                examined += page.count
+                for counter in page {
+                    let holders = CounterRights(counter.cells, succession: succession).holders
+                    for group in Set(holders.compactMap { groups[$0.name] }) {
+                        counts[group, default: 0] += 1
+                    }
+                }
+            } while page.count == Self.pageSize
+        }
+        return (counts, true)
+    }
+
+    // MARK: Handovers
+
+    /// Returns false while this server may lack cells, or records of custody.
+    package func hasAllCounters() throws -> Bool {
+        try !(counterScopes(of: store.site) + [scope])
+            .contains(where: store.accessScopes.missing.mayAffect)
+    }
+
+    package func progress(of nodes: Set<NodeID>) throws -> ShareCustody.Progress {
+        let scopes: [Scope] = try counterScopes(of: store.site)
+        return try store.records.read { snapshot in
+            var progress: ShareCustody.Progress = [:]
+            for scope in scopes {
+                for (log, head) in try snapshot.heads(in: scope, limit: .max)
+                where nodes.contains(log.author.node) {
+                    progress[scope, default: [:]][log.author.node, default: 0] &+= head.frontier
+                }
+            }
+            return progress
+        }
+    }
+
+    package func request(recording share: ShareCustody) throws -> WriteRequest {
+        let key = try RecordKey(Self.key(of: share))
+        return WriteRequest(
+            scope: scope, writes: [Write(.put, key, contentType: "", body: share.encoded)])
+    }
+
+    /// Each writer has its own key, so a late write never supersedes a higher serial.
+    private static func key(of share: ShareCustody) -> String {
+        "\(commonPrefix)custody/\(share.owner)/\(share.giver)"
+    }
+
+    private static func custody(in version: HeldVersion) -> ShareCustody? {
+        // Releases and tombstones share the prefix, and do not decode.
+        let share = try? ShareCustody(decoding: version.record.body, by: version.dot.author.node)
+        return share.map(key) == version.record.key.description ? share : nil
     }
 
     // MARK: Releases
@@ -59,15 +135,15 @@ package struct RightsRegistry: Sendable {
         let isTouched: Bool =
             touched.areUnknown || touched.wholeScopes.contains(scope)
             || touched.names.contains {
-                $0.scope == scope && $0.key.utf8.starts(with: Self.prefix.utf8)
+                $0.scope == scope && $0.key.utf8.starts(with: Self.commonPrefix.utf8)
             }
         if isTouched { store.attempt("read the releases of counter rights", load) }
     }
 
     /// A release that is concurrent with its end counts, so that all servers agree without clocks.
     package func load() throws {
-        let prefix: [UInt8] = Array(Self.prefix.utf8)
-        let records: [Record] = try store.records.read { snapshot in
+        let prefix: [UInt8] = Array(Self.commonPrefix.utf8)
+        let versions: [HeldVersion] = try store.records.read { snapshot in
             let keys: [[UInt8]] = try snapshot.keys(
                 in: scope, from: prefix, including: false, limit: Self.releasesMax
             ).filter { $0.starts(with: prefix) }
@@ -76,13 +152,18 @@ package struct RightsRegistry: Sendable {
             }
             return try keys.flatMap { key in
                 try snapshot.versions(of: KeyName(scope: scope, key: RecordKey(validating: key)))
-                    .map(\.held.record)
+                    .map(\.held)
             }
         }
-        let released: Set<NodeID> = Set(records.compactMap(Self.releasedNode))
-        guard released != directory.released else { return }
-        apply(.released(released))
-        store.observers.rightsReleased(.released(released))
+        let custody = ShareCustody.latest(of: versions.compactMap(Self.custody))
+        if custody != directory.custody { publish(.custody(custody)) }
+        let released: Set<NodeID> = Set(versions.map(\.record).compactMap(Self.releasedNode))
+        if released != directory.released { publish(.released(released)) }
+    }
+
+    private func publish(_ update: RightsDirectory.Update) {
+        apply(update)
+        store.observers.rightsReleased(update)
     }
 
     private static func releasedNode(in record: Record) -> NodeID? {

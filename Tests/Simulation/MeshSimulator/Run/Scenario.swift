@@ -34,6 +34,8 @@ package struct Scenario: Sendable {
         case kill(String)
         /// The process ends in good order.
         case stop(String)
+        /// The same, after it has handed over its counter rights, which takes up to five seconds.
+        case shutDown(String)
         /// The process comes up.
         case start(String)
         /// The machine is switched off in good order, and on again.
@@ -204,6 +206,7 @@ package struct Scenario: Sendable {
             return .oneWay(site: rest[1], isOutward: rest[0] == "out")
         case ("kill", 1): return .kill(rest[0])
         case ("stop", 1): return .stop(rest[0])
+        case ("shutdown", 1): return .shutDown(rest[0])
         case ("start", 1): return .start(rest[0])
         case ("reboot", 1): return .reboot(rest[0])
         case ("pause", 1): return .pause(rest[0])

@@ -23,6 +23,7 @@ final class Mailbox: RuntimeScheduler {
     /// Requests that need virtual time, or a client.
     struct Mail {
         var timers: [Timer] = []
+        var isReadyToStop: Bool = false
         var storeWork: [@Sendable () -> Void] = []
         var responses: [(call: Int, response: Servers.Response)] = []
         var acknowledgements: [(call: Int, reached: Acknowledgements.Reached)] = []

@@ -123,6 +123,16 @@ final class Servers {
         scheduler.schedule(after: .seconds(2)) { self.start(node) }
     }
 
+    /// Hands over the counter rights and then stops, as `meshd` does after SIGTERM.
+    func shutDown(_ node: SimulatedNode) {
+        guard let server = node.server else { return }
+        server.runtime.prepareToStop { [weak mailbox = server.mailbox] in
+            mailbox?.add { $0.isReadyToStop = true }
+        }
+        schedule(after: RightsHandover.timeout, on: node) { self.stop(node) }
+        drain(node)
+    }
+
     /// Shuts the process down cleanly. One whose disk hangs cannot finish, and is killed.
     func stop(_ node: SimulatedNode) {
         guard let server = node.server else { return }
@@ -285,6 +295,7 @@ final class Servers {
     }
 
     private func dispatch(_ mail: Mailbox.Mail, of server: ServerProcess, at node: SimulatedNode) {
+        if mail.isReadyToStop { schedule(after: .zero, on: node) { self.stop(node) } }
         for timer in mail.timers { arm(timer, after: timer.delay, at: node) }
         for work in mail.storeWork { enqueue(work, of: server, at: node) }
         for (operation, error) in mail.failures where !node.mayFailOperation(with: error) {

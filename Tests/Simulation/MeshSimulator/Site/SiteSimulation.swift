@@ -224,7 +224,8 @@ package final class SiteSimulation {
         // These servers have no store, no keys to change and no clients.
         case .store, .setWriteTimer, .correctClock, .note, .adopt, .enrol, .handedOver, .keeper,
             .fleetApplied,
-            .acknowledged, .transfer, .rightsSought, .rightsChanged, .storeFence, .fenceRoundEnded:
+            .acknowledged, .transfer, .rightsSought, .rightsChanged, .storeFence, .fenceRoundEnded,
+            .readyToStop, .moveShares:
             break
         }
     }

@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// Decides, for one moment, which shares this server gives away, accepts or returns.
+///
+/// See "Handover" in the article `CounterFormat`.
+package struct RightsHandover: Sendable {
+    /// A linked server of this site, or a central one.
+    package struct Peer: Sendable {
+        package var isNeighbour: Bool = true
+        package var isStopping: Bool = false
+        /// Whether it would accept a share; nil until it responds, which 0.3.0 never does.
+        package var isWilling: Bool?
+        /// Whether the link is idle after an anti-entropy round.
+        package var isCaughtUp: Bool = false
+        /// Whether a round has found both servers equal since the last change of custody.
+        package var isProvenEqual: Bool = false
+
+        package init() {}
+    }
+
+    /// A server stops after this time, whatever has become of its shares.
+    package static let timeout: Duration = .seconds(5)
+    /// Servers that are told to stop within this period keep their own shares.
+    private static let grace: Duration = .seconds(1)
+    private static let responseTimeout: Duration = .seconds(2)
+    /// An heir's serial must also exceed those that the lost holder wrote and nobody received.
+    private static let takeoverStep: UInt64 = 1 << 16
+
+    private let directory: RightsDirectory
+    private let peers: [NodeID: Peer]
+    private let stoppingFor: Duration?
+    private var own: NodeID { directory.own }
+
+    /// - Parameter stoppingFor: the time since this server was told to stop, if it was.
+    package init(_ directory: RightsDirectory, peers: [NodeID: Peer], stoppingFor: Duration?) {
+        self.directory = directory
+        self.peers = peers
+        self.stoppingFor = stoppingFor
+    }
+
+    package var moves: [ShareMove] {
+        if directory.isStarting || directory.released.contains(own) { return [] }
+        return directory.shares.compactMap { share in
+            guard share.holder == own else {
+                guard !share.isWithOwner, isLost(share.holder), directory.heir?.node == own
+                else { return nil }
+                return move(share, to: own, step: Self.takeoverStep)
+            }
+            guard share.isAccepted else { return acceptance(of: share) }
+            return receiver(of: share).map { move(share, to: $0) }
+        }
+    }
+
+    /// Brings the progress in this server's unaccepted records up to date, before it stops.
+    package var restatements: [ShareMove] { unaccepted.map { ShareMove(previous: $0, next: $0) } }
+
+    /// Whether a server that is stopping gains nothing by waiting.
+    package var isFinished: Bool {
+        guard let stoppingFor else { return false }
+        if stoppingFor >= Self.timeout { return true }
+        // A server that has just become the gateway needs a moment to reach the centre.
+        if directory.shares.contains(where: { $0.holder == own && $0.owner != own }) {
+            return false
+        }
+        if peers.isEmpty { return true }
+        let isRelayed: Bool = peers.values.contains { $0.isProvenEqual && !$0.isStopping }
+        guard unaccepted.allSatisfy({ peers[$0.holder] == nil && isRelayed }) else { return false }
+        // A share that is on its way back to this server has to be passed on again.
+        let share: ShareCustody = directory.custody(of: own)
+        guard share.holder == own, !directory.released.contains(own) else { return true }
+        return volunteer == nil && (haveAllResponded || stoppingFor >= Self.responseTimeout)
+    }
+
+    private var unaccepted: [ShareCustody] {
+        directory.shares.filter { $0.giver == own && !$0.isAccepted }
+    }
+
+    private var haveAllResponded: Bool {
+        peers.values.allSatisfy { !$0.isNeighbour || $0.isStopping || $0.isWilling != nil }
+    }
+
+    /// The oldest is preferred, because it also inherits the share if the owner is replaced.
+    private var volunteer: NodeID? {
+        guard haveAllResponded else { return nil }
+        return directory.members.map(\.node).first { node in
+            peers[node]?.isWilling == true && peers[node]?.isStopping == false
+                && !directory.released.contains(node)
+        }
+    }
+
+    private func receiver(of share: ShareCustody) -> NodeID? {
+        if let owner = peers[share.owner], !owner.isStopping {
+            return owner.isCaughtUp || stoppingFor != nil ? share.owner : nil
+        }
+        guard let stoppingFor else { return nil }
+        if let volunteer { return stoppingFor >= Self.grace ? volunteer : nil }
+        // The owner may be the first to start again, and can then fetch its share from a peer.
+        let isDecided: Bool = haveAllResponded || stoppingFor >= Self.responseTimeout
+        return share.owner != own && isDecided && !peers.isEmpty ? share.owner : nil
+    }
+
+    private func acceptance(of share: ShareCustody) -> ShareMove? {
+        var acceptance: ShareMove = move(share, to: own)
+        if let giver = peers[share.giver] {
+            if giver.isProvenEqual { return acceptance }
+            acceptance.condition = .caughtUp
+            return giver.isCaughtUp ? acceptance : nil
+        }
+        if !isLost(share.giver) { acceptance.condition = .caughtUpExactly }
+        return peers.values.allSatisfy(\.isCaughtUp) ? acceptance : nil
+    }
+
+    private func isLost(_ node: NodeID) -> Bool {
+        directory.releasedAndAway.contains(node)
+            || directory.servers(of: directory.site)
+                .contains { $0.node == node && $0.state == .former }
+    }
+
+    private func move(_ share: ShareCustody, to holder: NodeID, step: UInt64 = 1) -> ShareMove {
+        // Bounded: a decoded serial is at most 2^62.
+        let next = ShareCustody(of: share.owner, serial: share.serial + step, from: own, to: holder)
+        return ShareMove(previous: share, next: next)
+    }
+}

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// Says who uses a server's share, which is its rights to all counters.
+///
+/// Only the holder writes the next serial, so a share never has two users. The article
+/// `CounterFormat` has the layout.
+package struct ShareCustody: Hashable, Sendable {
+    /// For each counter scope and each server of the site, the sum of its logs' frontiers.
+    package typealias Progress = [Scope: [NodeID: UInt64]]
+
+    private static let serialMax: UInt64 = 1 << 62
+    private static let entriesMax: Int = 65_536
+
+    package let owner: NodeID
+    package let serial: UInt64
+    package let holder: NodeID
+    /// The author of the record.
+    package let giver: NodeID
+    /// What the giver had stored once it had stopped using the share.
+    package var progress: Progress = [:]
+
+    package init(of owner: NodeID, serial: UInt64, from giver: NodeID, to holder: NodeID) {
+        self.owner = owner
+        self.serial = serial
+        self.giver = giver
+        self.holder = holder
+    }
+
+    /// A holder accepts a share by giving it to itself. Until then, nobody uses it.
+    package var isAccepted: Bool { giver == holder }
+
+    package var isWithOwner: Bool { isAccepted && holder == owner }
+
+    /// Of the records about each share, the one that counts.
+    package static func latest(of all: [ShareCustody]) -> [NodeID: ShareCustody] {
+        Dictionary(all.map { ($0.owner, $0) }) {
+            ($0.serial, $0.giver, $0.holder) < ($1.serial, $1.giver, $1.holder) ? $1 : $0
+        }
+    }
+
+    package var encoded: [UInt8] {
+        var writer = WireWriter()
+        writer.append(owner)
+        writer.varint(serial)
+        writer.append(holder)
+        writer.count(progress.values.reduce(0) { $0 + $1.count })
+        for (scope, sums) in progress.sorted(by: { $0.key < $1.key }) {
+            for (node, sum) in sums.sorted(by: { $0.key < $1.key }) {
+                writer.scope(scope)
+                writer.append(node)
+                writer.varint(sum)
+            }
+        }
+        return writer.bytes
+    }
+
+    package init(decoding bytes: [UInt8], by author: NodeID) throws(WireError) {
+        var reader = WireReader(bytes)
+        giver = author
+        owner = try reader.bytes32()
+        serial = try reader.varint()
+        guard serial <= Self.serialMax else { throw .invalid("serial") }
+        holder = try reader.bytes32()
+        for _ in 0..<(try reader.count("progress", limit: Self.entriesMax)) {
+            let scope: Scope = try reader.scope()
+            let node: NodeID = try reader.bytes32()
+            progress[scope, default: [:]][node] = try reader.varint()
+        }
+        try reader.finish()
+    }
+}
+
+/// A change of custody, which the store makes only if `previous` is still current.
+package struct ShareMove: Hashable, Sendable {
+    /// How this server's progress must compare with that of `previous`.
+    package enum Condition: Hashable, Sendable {
+        case unconditional
+        case caughtUp
+        /// A stream omits superseded cells. If the giver has written more and is gone, the cells
+        /// that supersede them may be missing, so its own logs must end where it said.
+        case caughtUpExactly
+    }
+
+    package let previous: ShareCustody
+    package let next: ShareCustody
+    package var condition: Condition = .unconditional
+
+    /// - Parameter members: the site's present servers. A revocation may cut the others' logs.
+    package func isAllowed(at progress: ShareCustody.Progress, members: Set<NodeID>) -> Bool {
+        if condition == .unconditional { return true }
+        return previous.progress.allSatisfy { scope, sums in
+            sums.filter { members.contains($0.key) }.allSatisfy { node, needed in
+                let stored: UInt64 = progress[scope]?[node] ?? 0
+                let isExact: Bool = condition == .caughtUpExactly && node == previous.giver
+                return isExact ? stored == needed : stored >= needed
+            }
+        }
+    }
+}

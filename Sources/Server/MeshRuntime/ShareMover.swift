@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import Synchronization
+
+/// Stores the moves that `RightsHandover` decides, and holds the shutdown that waits for them.
+final class ShareMover: Sendable {
+    /// A server with more counters is assumed to have rights, since looking would delay its stop.
+    private static let examinedMax: Int = 500
+    private static let operation: String = "hand over counter rights"
+
+    private let store: Store
+    private let scheduler: any RuntimeScheduler
+    /// The owners of the shares that are being moved.
+    private let busy: Mutex<Set<NodeID>> = Mutex([])
+    private let waiter: Mutex<(@Sendable () -> Void)?> = Mutex(nil)
+
+    init(store: Store, scheduler: any RuntimeScheduler) {
+        self.store = store
+        self.scheduler = scheduler
+    }
+
+    func prepareToStop(done: @escaping @Sendable () -> Void) {
+        guard store.rights.directory.members.count > 1, store.writeRefusal == nil else {
+            return done()
+        }
+        waiter.withLock { $0 = done }
+        scheduler.runStoreWork(mayBlock: true) { [self] in
+            let isNeeded: Bool = store.attempt(Self.operation, hasRightsToGive) ?? false
+            if !isNeeded || !scheduler.post(.stopping) { resumeStop() }
+        }
+    }
+
+    func resumeStop() { waiter.withLock { $0.take() }?() }
+
+    private func hasRightsToGive() throws -> Bool {
+        guard try store.rights.hasAllCounters() else { return false }
+        let own: NodeID = store.author.node
+        let isInvolved: Bool = store.rights.directory.shares.contains {
+            !$0.isWithOwner && ($0.holder == own || $0.giver == own)
+        }
+        if isInvolved { return true }
+        let name: UInt64 = CounterCell.Transfer.name(of: own)
+        let found = try store.rights.countCounters(by: [name: name], examining: Self.examinedMax)
+        return !found.counts.isEmpty || !found.isComplete
+    }
+
+    func perform(_ move: ShareMove) {
+        guard store.writeRefusal == nil, busy.withLock({ $0.insert(move.next.owner).inserted })
+        else { return }
+        step(move) { [self] in
+            if move.next.isAccepted { return try write(move) }
+            store.rights.apply(.surrendered(move.previous))
+            // A sale that still used the share has committed once this empty job has.
+            store.rights.rebalance([]) { [self] result in
+                step(move) { [self] in
+                    try result.get()
+                    try write(move)
+                }
+            }
+        }
+    }
+
+    /// Runs blocking work unless the move is outdated. The work must lead to `finish`, or throw.
+    private func step(_ move: ShareMove, _ work: @escaping @Sendable () throws -> Void) {
+        scheduler.runStoreWork(mayBlock: true) { [self] in
+            do {
+                guard store.rights.directory.custody(of: move.next.owner) == move.previous,
+                    try store.rights.hasAllCounters()
+                else { return finish(move) }
+                try work()
+            } catch {
+                store.report(operation: Self.operation, error: error)
+                finish(move)
+            }
+        }
+    }
+
+    private func write(_ move: ShareMove) throws {
+        let members: Set<NodeID> = Set(store.rights.directory.members.map(\.node))
+        let progress: ShareCustody.Progress = try store.rights.progress(of: members)
+        var next: ShareCustody = move.next
+        if !next.isAccepted { next.progress = progress }
+        guard next != move.previous, move.isAllowed(at: progress, members: members) else {
+            return finish(move)
+        }
+        store.write(try store.rights.request(recording: next)) { [self] result in
+            store.report(result, of: Self.operation)
+            finish(move)
+        }
+    }
+
+    private func finish(_ move: ShareMove) { busy.withLock { _ = $0.remove(move.next.owner) } }
+}
