@@ -36,8 +36,13 @@ public struct SiteRightsView: Codable, Hashable, Sendable {
         public let released: Bool
         /// If it is unreachable, the number of counters to which it holds rights; otherwise 0.
         public let stranded: Int
+        /// The server to which it handed its rights when it stopped, until it has them back.
+        public let holder: String?
 
-        package init(server: String, reachable: Bool, released: Bool, stranded: Int) {
+        package init(
+            server: String, reachable: Bool, released: Bool, stranded: Int, holder: String?
+        ) {
+            self.holder = holder
             (self.server, self.reachable) = (server, reachable)
             (self.released, self.stranded) = (released, stranded)
         }

@@ -12,6 +12,11 @@ public struct RightsClient: Sendable {
     /// The servers of the connected server's site, with their stranded rights.
     public func site() async throws -> SiteRightsView { try await node.get("/v1/rights") }
 
+    /// The same for any site that is online, if the connected server is central.
+    public func site(named name: String) async throws -> SiteRightsView {
+        try await node.get("/v1/rights?site=\(NodeClient.escape(name))")
+    }
+
     /// Who may subtract how much of one counter.
     public func holders(
         of key: String, in namespace: String, site: String? = nil

@@ -17,6 +17,7 @@ package struct HealthIssue: Hashable, Sendable {
         case syncPending = "sync_pending"
         case linkBlocked = "link_blocked"
         case siteVacant = "site_vacant"
+        case stockStranded = "stock_stranded"
         // Content.
         case contentBehind = "content_behind"
         case contentFailed = "content_failed"
@@ -143,6 +144,7 @@ extension ServerReport.Trouble {
         case .linkBlocked: .linkBlocked
         case .expiryFailed: .expiryFailed
         case .fileMissing: .fileMissing
+        case .stockStranded: .stockStranded
         case .noDescriptors: .noDescriptors
         default: nil
         }

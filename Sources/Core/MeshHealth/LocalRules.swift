@@ -31,7 +31,7 @@ struct LocalRules: Sendable {
             rebuilds, faults, notes, identity, reported(.certificateExpired), stalls(),
             connectivity,
             channels.compactMap { $0.issue(of: name) },
-            reported(.expiryFailed, .fileMissing, .certificateExpiring, .diskLow),
+            reported(.stockStranded, .expiryFailed, .fileMissing, .certificateExpiring, .diskLow),
             standbys, backup,
         ]
         // Without the centre, the newest release is not known.

@@ -82,7 +82,7 @@ extension HealthIssue.Code {
         case .away, .suspect, .linkBlocked, .centreUnreachable, .noPeers, .seedSilent, .siteVacant,
             .notObserved:
             .link
-        case .unsent, .behind, .silent, .syncPending: .records
+        case .unsent, .behind, .silent, .syncPending, .stockStranded: .records
         case .contentBehind, .contentFailed: .content
         case .clockWrong: .clock
         case .backupOverdue: .backup

@@ -79,7 +79,9 @@ final class Resources: Sendable {
     var namespaces: NamespaceResource {
         NamespaceResource(service: node.namespaces, freshness: freshness)
     }
-    var rights: RightsResource { RightsResource(service: node.records.rights) }
+    var rights: RightsResource {
+        RightsResource(service: node.records.rights, remote: RemoteRights(node.fleet))
+    }
     var backups: BackupResource { BackupResource(backups: node.backups) }
     var tls: TLSResource { TLSResource(directory: node.tlsDirectory) }
     var metrics: MetricsResource {

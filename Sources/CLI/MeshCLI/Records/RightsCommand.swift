@@ -12,22 +12,27 @@ struct RightsCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "status", abstract: "List this site's servers and their stranded rights.",
+            commandName: "status", abstract: "List a site's servers and their stranded rights.",
             discussion: """
                 STRANDED is the number of counters to which an unreachable server holds rights. \
                 Exits with 2 if there are any.
 
                 Example:
-                  meshctl rights status
+                  meshctl rights status --site shop1
                 """)
 
         @OptionGroup var connection: Connection
         @OptionGroup var output: Output
+        @Option(help: "At the centre, the site to ask. Default: the server's own site.")
+        var site: String?
 
         func run() async throws {
             let client = RightsClient(try connection.client())
             try await output.show {
-                let view: SiteRightsView = try await client.site()
+                let view: SiteRightsView =
+                    if let site { try await client.site(named: site) } else {
+                        try await client.site()
+                    }
                 switch output.output {
                 case .json: try Console.json(view)
                 case .ndjson: for server in view.servers { try Console.json(server) }
@@ -40,8 +45,22 @@ struct RightsCommand: AsyncParsableCommand {
                         ["SERVER", "REACHABLE", "RELEASED", "STRANDED"], rows,
                         noHeaders: output.noHeaders)
                 }
+                if output.output == .table || output.output == .wide { explain(view) }
                 if !view.complete { Console.complain("warning: not all counters were examined") }
                 return view.servers.contains { $0.stranded > 0 } ? ExitCode(2) : .success
+            }
+        }
+
+        private func explain(_ view: SiteRightsView) {
+            for server in view.servers {
+                if let holder = server.holder {
+                    Console.complain("\(server.server) has handed its rights to \(holder)")
+                }
+                if server.stranded > 0 {
+                    Console.complain(
+                        "start \(server.server), or if it stays switched off, run: meshctl rights release \(server.server)"
+                    )
+                }
             }
         }
     }
@@ -89,10 +108,10 @@ struct RightsCommand: AsyncParsableCommand {
 
         static let configuration = CommandConfiguration(
             commandName: "release",
-            abstract: "Let this site sell the share of a server that is switched off.",
+            abstract: "Let a site sell the share of a server that is switched off.",
             discussion: """
-                Run this against another server of the same site. It needs neither the centre nor \
-                the mesh's keys. The release ends by itself when the server returns.
+                Run this against another server of the same site, or with SITE/NAME at the centre \
+                while the site is online. The release ends by itself when the server returns.
 
                 \(condition)
 

@@ -10,4 +10,6 @@ package enum MaintenanceFact: Hashable, Sendable {
     case expiryFailing(Bool)
     /// Whether a file is listed whose content was deleted.
     case fileContentMissing(Bool)
+    /// Whether counter rights of this site depend on an unreachable server.
+    case stockStranded(Bool)
 }

@@ -22,6 +22,7 @@ struct SelfCheck {
     private var isBackupOverdue: Bool?
     private var isExpiryFailing: Bool = false
     private var isFileContentMissing: Bool = false
+    private var isStockStranded: Bool = false
     /// Whether the disk's condition has changed since the last report.
     private(set) var isDiskUnreported: Bool = false
     /// Whether a central server reported more records than this one held at the last count.
@@ -54,6 +55,7 @@ struct SelfCheck {
         case .certificateExpiry(let time): certificateExpiry = time
         case .expiryFailing(let isFailing): isExpiryFailing = isFailing
         case .fileContentMissing(let isMissing): isFileContentMissing = isMissing
+        case .stockStranded(let isStranded): isStockStranded = isStranded
         case .backupOverdue(let isOverdue): isBackupOverdue = isOverdue
         }
     }
@@ -144,6 +146,7 @@ struct SelfCheck {
         }
         if isExpiryFailing { troubles.append(.expiryFailed) }
         if isFileContentMissing { troubles.append(.fileMissing) }
+        if isStockStranded { troubles.append(.stockStranded) }
         if host.lacksDescriptors { troubles.append(.noDescriptors) }
         if store?.isDamaged == true { troubles.append(.damaged) }
         if clock.verdict.error != nil { troubles.append(.clockWrong) }

@@ -48,11 +48,13 @@ package struct ServerReport: Hashable, Sendable {
         package static let expiryFailed = Trouble(rawValue: 15)
         /// It lists a file whose content was deleted.
         package static let fileMissing = Trouble(rawValue: 16)
+        /// Counter rights of its site depend on a server that it cannot reach.
+        package static let stockStranded: Trouble = Trouble(rawValue: 17)
         /// All that this program knows.
         package static let all: [Trouble] = [
             diskFull, diskLow, clockWrong, damaged, copied, seedSilent, unsent, behind,
             diskStalled, diskReadOnly, certificateExpiring, certificateExpired, linkBlocked,
-            noDescriptors, expiryFailed, fileMissing,
+            noDescriptors, expiryFailed, fileMissing, stockStranded,
         ]
 
         /// In the order of their numbers.

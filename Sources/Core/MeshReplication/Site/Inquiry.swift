@@ -8,16 +8,20 @@ package import MeshCore
 /// article `SiteRecords`.
 package struct Inquiry: Hashable, Sendable {
     /// What can be asked.
-    package enum Topic: UInt8, CaseIterable, Sendable {
+    package enum Topic: UInt8, Sendable {
         case status = 1
         case why, discovery, logs
+        case rights, releaseRights
+
+        /// The topics of `meshctl ask`, which needs only the permission to read.
+        package static let diagnostics: [Topic] = [.status, .why, .discovery, .logs]
 
         /// Its word.
         package var name: String { "\(self)" }
 
         /// Reads a word.
         package init?(name: String) {
-            guard let topic = Self.allCases.first(where: { $0.name == name }) else { return nil }
+            guard let topic = Self.diagnostics.first(where: { $0.name == name }) else { return nil }
             self = topic
         }
     }
@@ -30,7 +34,7 @@ package struct Inquiry: Hashable, Sendable {
     /// Eight bytes by chance: an answer names them.
     package let number: UInt64
     package let topic: Topic
-    /// What `why` is about; empty for the others.
+    /// What `why` or `releaseRights` is about; empty for the others.
     package let subject: String
 
     /// Asks.

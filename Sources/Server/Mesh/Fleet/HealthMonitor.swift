@@ -109,6 +109,12 @@ package struct HealthMonitor: Sendable {
                 if facts.backup?.isOverdue != last.backup?.isOverdue {
                     engine.post(.maintenance(.backupOverdue(facts.backup?.isOverdue)))
                 }
+                store.attempt("look for stranded stock") {
+                    try facts.stock.step(in: store, now: clock.now)
+                }
+                if facts.stock.isStranded != last.stock.isStranded {
+                    engine.post(.maintenance(.stockStranded(facts.stock.isStranded)))
+                }
                 return facts
             }
         }

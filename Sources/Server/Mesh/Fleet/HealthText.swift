@@ -42,6 +42,8 @@ struct HealthText {
         case .silent: "\(subject) is up but has sent no health report\(age(" for "))"
         case .linkBlocked:
             "\(subject) answers UDP, but\(text(.servers, " ")) cannot connect to its TCP port\(port)"
+        case .stockStranded:
+            "an unreachable server holds stock that \(subject) cannot sell with a floor"
         case .siteVacant: "\(subject) was revoked, so its site has no server"
         case .contentBehind:
             "\(subject) is behind with\(release) and serves \(issue.text(.active) ?? "nothing")\(reason)"
@@ -138,6 +140,7 @@ struct HealthText {
         case .suspect, .notDialled: "in a few seconds, run: meshctl why \(subject)"
         case .silent: "run: meshctl ask \(subject) status"
         case .linkBlocked: "allow incoming TCP\(port) in the firewall of \(subject)"
+        case .stockStranded: "run: meshctl rights status \(siteOption)"
         case .siteVacant: "join a new server there; otherwise this notice ends after 30 days"
         case .contentBehind, .contentFailed:
             "run: meshctl content status\(text(.channel, " "))"

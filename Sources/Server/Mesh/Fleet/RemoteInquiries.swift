@@ -46,7 +46,7 @@ package struct RemoteInquiries: Sendable {
     /// - Parameter subject: the subject of `why`; this server by default.
     package func ask(_ server: String, topic name: String, subject: String?) async throws -> Reply {
         guard let topic = Inquiry.Topic(name: name) else {
-            let topics = Inquiry.Topic.allCases.map(\.name).joined(separator: ", ")
+            let topics = Inquiry.Topic.diagnostics.map(\.name).joined(separator: ", ")
             throw Problem(.badSubject, "unknown question '\(name)'; use one of: \(topics)")
         }
         let own = store.fleet.certificate
@@ -63,7 +63,7 @@ package struct RemoteInquiries: Sendable {
         return try await exchange(inquiry, with: target)
     }
 
-    private func exchange(_ inquiry: Inquiry, with target: Certificate) async throws -> Reply {
+    func exchange(_ inquiry: Inquiry, with target: Certificate) async throws -> Reply {
         let (state, name) = (fleet.inquiryState, "\(target.ticket.site)/\(target.ticket.node)")
         let deadline = ContinuousClock.now + Self.timeout
         while !state.open.withLock({ $0.insert(target.node).inserted }) {
@@ -81,6 +81,11 @@ package struct RemoteInquiries: Sendable {
                 return (answer.status, answer.body)
             }
             try await Task.sleep(for: Self.pollInterval)
+        }
+        if inquiry.topic == .releaseRights {
+            // This supersedes the request, which could otherwise take effect days later.
+            let harmless = Inquiry(number: inquiry.number, .rights, subject: "")
+            try await Inquiries(store: store).send(harmless, to: target)
         }
         throw Problem(.unanswered, "\(name) did not respond within 10 s (run: meshctl why \(name))")
     }
@@ -113,6 +118,9 @@ package struct RemoteInquiries: Sendable {
                 case .why: try MeshJSON.encode(try await fleet.why(subject))
                 case .discovery: try MeshJSON.encode(try await fleet.discovery())
                 case .logs: try MeshJSON.encode(logLines)
+                case .rights: try MeshJSON.encode(try await RightsService(store: store).site())
+                case .releaseRights:
+                    try MeshJSON.encode(try await RightsService(store: store).release(subject))
                 }
             guard body.count < Self.replyBytesMax else {
                 throw Problem(
@@ -121,7 +129,9 @@ package struct RemoteInquiries: Sendable {
             }
             return (200, Array(body) + [UInt8(ascii: "\n")])
         } catch {
-            let problem = error as? Problem ?? Problem(.internalError, "\(error)")
+            let problem =
+                error as? Problem
+                ?? Problem((error as? MeshError)?.code ?? .internalError, "\(error)")
             return (
                 UInt16(clamping: problem.status), Array((try? MeshJSON.encode(problem)) ?? Data())
             )

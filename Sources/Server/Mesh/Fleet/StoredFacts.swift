@@ -15,6 +15,7 @@ struct StoredFacts: Sendable {
     private(set) var databaseBytes = 0
     var backup: BackupStatus?
     var connectors = ConnectorScan()
+    var stock: StrandedStockScan = StrandedStockScan()
     /// Nil unless the store is in a database server.
     private(set) var standbys: StandbyCount?
     private var revocations: [Revocation] = []
@@ -26,6 +27,7 @@ struct StoredFacts: Sendable {
     init(_ store: Store, after last: StoredFacts) throws {
         certificates = try store.certificates.latest()
         connectors = last.connectors
+        stock = last.stock
         forked = try store.logs.forkedAuthors()
         corruptRecords = try store.damageCount(in: nil)
         databaseBytes = try store.diskBytes()

@@ -9,9 +9,8 @@ internal import MeshTrust
 
 /// Shows who holds the rights to bounded counters, and releases those of a dead server.
 public struct RightsService: Sendable {
-    private static let pageSize: Int = 500
     /// The search for stranded rights ends after about this many counters.
-    private static let examinedMax: Int = 10_000
+    static let examinedMax: Int = 10_000
 
     let store: Store
 
@@ -118,56 +117,25 @@ public struct RightsService: Sendable {
         }
         throw MeshError(
             .notFound,
-            "\(store.site) has no server '\(subject)'; release a server's rights at another server of its own site"
+            "\(store.site) has no server '\(subject)'; release a server's rights at another server of its own site, or as SITE/NAME at the centre"
         )
     }
 
     private func survey() throws -> SiteRightsView {
         let directory: RightsDirectory = store.rights.directory
         let members: [RightsDirectory.Server] = members(in: directory)
-        // A released server's rights are out of use while its heir is down, even if it is back.
-        var blockers: [UInt64: UInt64] = [:]
-        for server in members {
-            let needed = directory.released.contains(server.node) ? directory.heir : server
-            if let needed, needed.isUnreachable { blockers[server.name] = needed.name }
-        }
-        let (counts, isComplete) = try countCounters(blockedBy: blockers, in: directory)
+        let (counts, isComplete) = try store.rights.countCounters(
+            by: directory.blockers, examining: Self.examinedMax)
         let servers: [SiteRightsView.Server] = try members.map { server in
-            SiteRightsView.Server(
+            let holder: NodeID = directory.custody(of: server.node).holder
+            return SiteRightsView.Server(
                 server: try name(of: server.node), reachable: !server.isUnreachable,
                 released: directory.released.contains(server.node),
-                stranded: counts[server.name] ?? 0)
+                stranded: counts[server.name] ?? 0,
+                holder: holder == server.node ? nil : try name(of: holder))
         }
         return SiteRightsView(
             servers: servers, heir: try directory.heir.map { try name(of: $0.node) },
             complete: isComplete)
-    }
-
-    /// Counts the counters of this site, and the shared ones, whose rights each server strands.
-    ///
-    /// - Parameter blockers: by holder, the unreachable server that its rights depend on.
-    private func countCounters(
-        blockedBy blockers: [UInt64: UInt64], in directory: RightsDirectory
-    ) throws -> (counts: [UInt64: Int], isComplete: Bool) {
-        if blockers.isEmpty { return ([:], true) }
-        let scopes: [Scope] = try store.policies.all().filter { $0.policy.merge == .counter }
-            .map { $0.policy.scope(of: $0.namespace, site: store.appSite) }
-        var (counts, examined): ([UInt64: Int], Int) = ([:], 0)
-        for scope in Set(scopes).sorted() where store.fleet.certificate.allows(.read, scope) {
-            let succession: RightsSuccession = directory.succession(in: scope)
-            var page: [KeyState] = []
-            repeat {
-                guard examined < Self.examinedMax else { return (counts, false) }
-                page = try store.states(scope, after: page.last?.key, limit: Self.pageSize)
-                examined += page.count
-                for counter in page {
-                    let holders = CounterRights(counter.cells, succession: succession).holders
-                    for server in Set(holders.compactMap { blockers[$0.name] }) {
-                        counts[server, default: 0] += 1
-                    }
-                }
-            } while page.count == Self.pageSize
-        }
-        return (counts, true)
     }
 }

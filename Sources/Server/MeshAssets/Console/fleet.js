@@ -8,6 +8,7 @@ import { count, duration, number, since } from "./format.js";
 import { explain, issueProblem, problem, problemCard, ranked } from "./issues.js";
 import { link } from "./page.js";
 import { me } from "./session.js";
+import { rightsCard } from "./site.js";
 import { drawing, isMember, peerTable } from "./topology.js";
 import {
   badge,
@@ -244,6 +245,15 @@ export function fleetSiteView(page) {
   /** @type {Polled<{peers: Peer[]}>} */
   const peers = page.poll(5, () => get(["peers"], { site: name, max_age: 15 }));
   const connectors = pollConnectors(page, name);
+  /** @type {Polled<SiteRights | null>} */
+  const rights = page.poll(10, async () => {
+    if (!me().operator) return null;
+    // The request crosses the site's uplink, so it is made only if the site reports stranded stock.
+    /** @type {{sites: Site[]}} */
+    const { sites } = fleet.data ?? (await get(["sites"], { max_age: 15 }));
+    const isStranded = sites.find(({ site }) => site === name)?.issues?.some(({ code }) => code === "stock_stranded");
+    return isStranded ? get(["rights"], { site: name }) : null;
+  });
 
   /** @param {Entry} site @param {Peer[]} servers */
   function overview(site, servers) {
@@ -287,6 +297,7 @@ export function fleetSiteView(page) {
       return [
         heading([name, " ", badge(...condition(site.state))], [["Fleet", link(["fleet"])]]),
         problemCard(problems(site)),
+        (rights.data || rights.error) && loaded(rights, (data) => data && rightsCard(data)),
         loaded(peers, (list) => [
           overview(site, list.peers.filter(isMember)),
           card(

@@ -35,6 +35,7 @@ const WORDS = {
   disk_stalled: ["bad", "The disk of % does not respond", "It cannot save anything. Call support now."],
   disk_read_only: ["bad", "The disk of % is read-only", "It cannot save anything. Call support now."],
   expiry_failed: ["bad", "% cannot remove expired records", "Holds and carts may stay too long. Call support."],
+  stock_stranded: ["warn", "% cannot sell part of the stock", "Switch the missing server on, or release its stock."],
   file_missing: ["warn", "% cannot open a stored file", "It may have to come from a backup. Call support."],
   no_descriptors: ["bad", "% accepts no connections", "Restart it. If this returns, call support."],
   disk_full: ["bad", "The disk of % is full", "It cannot save anything. Ask support to free some space now."],

@@ -74,19 +74,23 @@ const releaseRights = (server) =>
   );
 
 /**
- * Lists the servers whose counter rights are stranded or released, if there are any.
+ * Lists the servers whose counter rights are stranded, released or handed over, if there are any.
  * @param {SiteRights} rights
  */
-function rightsCard({ servers, heir, complete }) {
+export function rightsCard({ servers, heir, complete }) {
   const rows = servers
-    .filter(({ stranded, released, reachable }) => stranded > 0 || released || (!complete && !reachable))
-    .map(({ server, stranded, released }) => [
-      server,
-      released
-        ? `Released to ${heir ?? "the site"} until it returns`
-        : `Its share of ${complete ? "" : "at least "}${count(stranded, "counter")} cannot be sold`,
-      !released && me().operator === "act" && button("Release stock", () => releaseRights(server)),
-    ]);
+    .filter((one) => one.stranded > 0 || one.released || one.holder || (!complete && !one.reachable))
+    .map(({ server, stranded, released, holder }) => {
+      if (holder && stranded === 0) return [server, `Handed over to ${holder}`, "None needed"];
+      if (released) return [server, `Released to ${heir ?? "the site"} until it returns`, "None needed"];
+      return [
+        server,
+        `Its share of ${complete ? "" : "at least "}${count(stranded, "counter")} cannot be sold`,
+        me().operator === "act"
+          ? button("Release stock", () => releaseRights(server))
+          : "Switch it on. If it is broken, ask support to release its stock.",
+      ];
+    });
   return rows.length > 0 && card("Stock of unreachable servers", table(["Server", "State", "Action"], rows));
 }
 

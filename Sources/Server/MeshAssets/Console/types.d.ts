@@ -202,7 +202,7 @@ interface Version {
 }
 
 interface SiteRights {
-  servers: { server: string; reachable: boolean; released: boolean; stranded: number }[];
+  servers: { server: string; reachable: boolean; released: boolean; stranded: number; holder?: string }[];
   heir?: string;
   complete: boolean;
 }

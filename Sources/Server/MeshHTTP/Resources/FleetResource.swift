@@ -39,10 +39,7 @@ struct FleetResource: Sendable {
         let reply = try await service.inquiries.ask(
             try Call.subject(call.last), topic: call.request.parameter("question") ?? "status",
             subject: call.request.parameter("subject"))
-        let type = reply.status < 400 ? "application/json" : "application/problem+json"
-        return Response(
-            status: HTTPResponseStatus(statusCode: Int(reply.status)),
-            headers: [.contentType: type], body: .bytes(ByteBuffer(bytes: reply.body)))
+        return Response(relaying: reply)
     }
 
     /// The certificate of the server that the rest of the path names.
@@ -97,7 +94,7 @@ extension FleetResource {
                     "question", "The kind of report to request.",
                     schema: [
                         "type": "string", "default": "status",
-                        "enum": .strings(Inquiry.Topic.allCases.map(\.name)),
+                        "enum": .strings(Inquiry.Topic.diagnostics.map(\.name)),
                     ]),
                 .query(
                     "subject", "The subject of `why`.", schema: ["type": "string", "maxLength": 60]),
@@ -153,4 +150,13 @@ extension FleetResource {
     ]
 
     private static let subject = PathVariable(name: "subject")
+}
+
+extension Response {
+    init(relaying reply: RemoteInquiries.Reply) {
+        let type: String = reply.status < 400 ? "application/json" : "application/problem+json"
+        self.init(
+            status: HTTPResponseStatus(statusCode: Int(reply.status)),
+            headers: [.contentType: type], body: .bytes(ByteBuffer(bytes: reply.body)))
+    }
 }

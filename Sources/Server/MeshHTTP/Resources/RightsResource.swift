@@ -9,8 +9,14 @@ internal import NIOHTTP1
 /// The rights to bounded counters.
 struct RightsResource: Sendable {
     let service: RightsService
+    let remote: RemoteRights
 
-    func site() async throws -> Response { try .json(try await service.site()) }
+    func site(_ call: Call) async throws -> Response {
+        if let site = call.site, let reply = try await remote.status(of: site) {
+            return Response(relaying: reply)
+        }
+        return try .json(try await service.site())
+    }
 
     func holders(_ call: Call) throws -> Response {
         try .json(
@@ -19,7 +25,9 @@ struct RightsResource: Sendable {
     }
 
     func release(_ call: Call) async throws -> Response {
-        try .json(try await service.release(try Call.subject(call.last)))
+        let server: String = try Call.subject(call.last)
+        if let reply = try await remote.release(server) { return Response(relaying: reply) }
+        return try .json(try await service.release(server))
     }
 }
 
@@ -27,10 +35,10 @@ extension RightsResource {
     static let routes: [Route] = [
         Route(
             .GET, "/v1/rights",
-            summary: "List this site's servers and their stranded counter rights.",
-            permission: .operatorGrant(.read), placement: .local,
+            summary: "List a site's servers and their stranded counter rights.",
+            permission: .operatorGrant(.read), placement: .site, parameters: [.site],
             responses: [.json(200, "The servers.", schema: siteSchema)],
-            handler: .task { api, _ in try await api.rights.site() }),
+            handler: .task { try await $0.rights.site($1) }),
         Route(
             .GET, "/v1/rights/\(.namespace)/\(rest: .key)",
             summary: "Show which servers may subtract how much of a counter.",
@@ -39,18 +47,20 @@ extension RightsResource {
             handler: .inline { api, call in .read { try api.rights.holders(call) } }),
         Route(
             .POST, "/v1/rights-releases/\(rest: .server)",
-            summary: "Release the counter rights of a server of this site that is switched off.",
-            permission: .operatorGrant(.write), placement: .local,
+            summary: "Release the counter rights of a server that is switched off.",
+            permission: .operatorGrant(.write), placement: .inquiry,
             responses: [.json(200, "The rights are released.", schema: siteSchema)],
             handler: .task { try await $0.rights.release($1) }),
     ]
 
     private static let siteSchema: Schema = {
-        let server: Schema = .object(required: [
-            "server": .text("SITE/NAME."), "reachable": .flag("Whether it seems to be running."),
-            "released": .flag("Whether an operator has released its rights."),
-            "stranded": .count("Counters to which it holds rights while it is unreachable."),
-        ])
+        let server: Schema = .object(
+            required: [
+                "server": .text("SITE/NAME."),
+                "reachable": .flag("Whether it seems to be running."),
+                "released": .flag("Whether an operator has released its rights."),
+                "stranded": .count("Counters to which it holds rights while it is unreachable."),
+            ], optional: ["holder": .text("The server to which it has handed its rights.")])
         return .named(
             "SiteRights",
             .object(

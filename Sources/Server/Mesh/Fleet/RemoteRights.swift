@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+
+/// Lets the centre see and release a site's stranded rights. A server of that site decides, because
+/// only it can tell a dead neighbour from a broken uplink.
+package struct RemoteRights: Sendable {
+    private let inquiries: RemoteInquiries
+    private var store: Store { inquiries.store }
+
+    package init(_ fleet: FleetService) { inquiries = fleet.inquiries }
+
+    /// Returns nil for this server's own site.
+    package func status(of site: String) async throws -> RemoteInquiries.Reply? {
+        if site == store.site || site == store.appSite { return nil }
+        return try await ask(.rights, at: site, about: nil)
+    }
+
+    /// Returns nil unless this server is central and the name has another site in it.
+    package func release(_ server: String) async throws -> RemoteInquiries.Reply? {
+        guard Inquiries(store: store).maySend, server.contains("/"),
+            !server.hasPrefix("\(store.site)/")
+        else { return nil }
+        let dead: Certificate = try await inquiries.fleet.certificate(of: server)
+        // A client that disconnects must not keep an unanswered request from being withdrawn.
+        return try await Task(executorPreference: store.readers) {
+            try await ask(.releaseRights, at: dead.ticket.site, about: dead.node)
+        }.value
+    }
+
+    private func ask(
+        _ topic: Inquiry.Topic, at site: String, about subject: NodeID?
+    ) async throws -> RemoteInquiries.Reply {
+        guard Inquiries(store: store).maySend else {
+            throw Problem(.forbidden, "only a central server can query other sites; run this there")
+        }
+        let servers: [RightsDirectory.Server] = store.rights.directory.servers(of: site)
+        if servers.isEmpty { throw Problem(.notFound, "no site '\(site)' is known here") }
+        let running: [NodeID] = servers.filter { $0.state == .alive }.map(\.node)
+        if let subject, running.contains(subject) {
+            throw Problem(
+                .rightsInUse,
+                "that server is running, or was a moment ago; switch it off, and wait until it is listed as away"
+            )
+        }
+        let advice: String = "use 'meshctl rights' or the console at the site"
+        guard let node = running.first, let target = try store.certificates.latest(of: node) else {
+            let result: String = subject == nil ? "its rights are unknown" : "nothing was released"
+            throw Problem(.unanswered, "\(site) is offline, so \(result); \(advice)")
+        }
+        let inquiry = Inquiry(
+            number: .random(in: .min ... .max), topic, subject: subject?.description ?? "")
+        do {
+            return try await inquiries.exchange(inquiry, with: target)
+        } catch let problem as Problem where problem.status == ErrorCode.unanswered.entry.status {
+            let result: String =
+                subject == nil ? "" : "; the release is withdrawn unless it has arrived"
+            throw Problem(
+                .unanswered,
+                "\(site)/\(target.ticket.node) did not respond: its link is down or slow, or it runs release 0.3.0 or earlier\(result); try again, or \(advice)"
+            )
+        }
+    }
+}

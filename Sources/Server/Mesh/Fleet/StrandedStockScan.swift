@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshStore
+
+/// Finds out whether this server has to report stranded stock. Only the oldest running server of a
+/// site does, so that the site has one issue.
+struct StrandedStockScan: Sendable {
+    private static let interval: Duration = .seconds(60)
+    /// Rights are spread evenly, so the first counters usually settle it.
+    private static let sampleSize: Int = 500
+
+    private(set) var isStranded: Bool = false
+    private var blockers: [UInt64: UInt64] = [:]
+    private var next: Instant = Instant(nanoseconds: 0)
+
+    /// Blocks on the disk.
+    mutating func step(in store: Store, now: Instant) throws {
+        let directory: RightsDirectory = store.rights.directory
+        let reporter: NodeID? = directory.members.first { !$0.isUnreachable }?.node
+        let current: [UInt64: UInt64] =
+            reporter == store.author.node && !directory.isStarting ? directory.blockers : [:]
+        guard current != blockers || next <= now else { return }
+        blockers = current
+        next = now.advanced(by: Self.interval)
+        isStranded = try [Self.sampleSize, RightsService.examinedMax].contains {
+            try !store.rights.countCounters(by: current, examining: $0).counts.isEmpty
+        }
+    }
+}
