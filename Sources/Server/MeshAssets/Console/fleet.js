@@ -251,7 +251,8 @@ export function fleetSiteView(page) {
     // The request crosses the site's uplink, so it is made only if the site reports stranded stock.
     /** @type {{sites: Site[]}} */
     const { sites } = fleet.data ?? (await get(["sites"], { max_age: 15 }));
-    const isStranded = sites.find(({ site }) => site === name)?.issues?.some(({ code }) => code === "stock_stranded");
+    const trouble = sites.find(({ site }) => site === name)?.trouble ?? [];
+    const isStranded = trouble.some(({ issue }) => issue.code === "stock_stranded");
     return isStranded ? get(["rights"], { site: name }) : null;
   });
 
