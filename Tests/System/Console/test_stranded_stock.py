@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A manager releases the counter rights of a dead server while the centre is down."""
+"""The centre shows the counter rights of a dead server, and a manager releases them while it is down."""
 
 import signal
 
@@ -20,9 +20,16 @@ class StrandedStock(ConsoleTest):
             server.wait_until_caught_up()
         office.ctl("increment", "stock", "soup", "10")
         eventually(lambda: "soho/kitchen" in office.ctl("rights", "show", "stock", "soup").stdout, "the shares")
-        centre.stop()
         kitchen.stop(signal.SIGKILL)
         eventually(lambda: office.ctl("rights", "status", check=False).returncode == 2, "stranded rights")
+
+        eventually(lambda: b"stock_stranded" in centre.admin("GET", "/v1/sites?max_age=15").body, "the report")
+        self.open(centre, token(centre, "support", OPERATOR))
+        self.visit("#/fleet/soho")
+        self.see("Its share of 1 counter cannot be sold", "Release stock")
+        centre.stop()
+        self.open(office, token(office, "phone", ["_operator:r"]))
+        self.see("ask support to release its stock")
 
         self.open(office, token(office, "manager", OPERATOR))
         self.see("Its share of 1 counter cannot be sold")

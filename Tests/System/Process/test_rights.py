@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rights to bounded counters: spread over a site, requested across the mesh, inherited and released."""
+"""Rights to bounded counters: spread over a site, requested across the mesh, handed over, inherited and released."""
 
 import json
 import signal
@@ -48,11 +48,11 @@ class RightsTestCase(unittest.TestCase):
         self.fleet.mesh.namespace(self.centre, "cards", "counter")
         self.seeds = {}
 
-    def open_shop(self, names, site="s1", old=""):
+    def open_shop(self, names, site="s1", old="", release="2662e05"):
         servers = [Server(self.fleet.sandbox, name) for name in names]
         for server in servers:
             if server.name in old:
-                server.programs = old_programs("2662e05")
+                server.programs = old_programs(release)
             server.ctl("join", self.fleet.mesh.ticket(server.name, site), f"--data={server.data}")
             self.seeds[server.name] = [one.address for one in [self.centre, *servers] if one is not server]
             self.start(server)
@@ -124,7 +124,7 @@ class Spreading(RightsTestCase):
         self.centre.stop()
         self.add(a, {"soup": 10}, "ack=site:2&wait=20s", name="delivery")
         for server in (a, b):
-            server.stop()
+            server.stop(signal.SIGKILL)
         self.centre.start()
         self.add(self.centre, {"soup": 10, "marker": 1}, name="delivery")
         self.assertEqual(holders(self.centre, "soup", "?site=s1"), {"a": 5, "b": 5})
@@ -185,7 +185,85 @@ class Routing(RightsTestCase):
         eventually(lambda: holders(p1, "soup", "?site=later") == {later.name: 7}, "the stock")
 
 
+class Stopping(RightsTestCase):
+    def stocked_shop(self, names, **options):
+        servers = self.open_shop(names, **options)
+        self.add(self.centre, dict.fromkeys(["pie", "rice", "tea"], 5 * len(names)))
+        self.expect_holders(servers, "tea", dict.fromkeys(names, 5))
+        return servers
+
+    def test_the_last_server_sells_everything_and_returns_the_shares_through_the_centre(self):
+        a, b, c = self.stocked_shop("abc")
+        self.assertEqual(sell(c, "pie", 2), 200)
+        self.assertEqual([c.stop(), a.stop()], [0, 0])
+        self.assertEqual([sell(b, "pie", 13), sell(b, "pie")], [200, 409])
+        self.assertIn("s1/c has handed its rights to s1/b", b.ctl("rights", "status").stderr)
+        self.expect_value([self.centre], "stock/pie?site=s1", 0)
+        b.stop()
+        self.start(c)
+        self.assertEqual([sell(c, "tea", 5), sell(c, "tea", wait="1s"), sell(c, "pie")], [200, 503, 409])
+
+    def test_a_rolling_restart_and_a_joint_stop_leave_each_server_its_share(self):
+        a, b = self.stocked_shop("ab")
+        self.centre.stop()
+        for leaving, staying, key in [(a, b, "pie"), (b, a, "rice")]:
+            leaving.stop()
+            self.assertEqual(sell(staying, key, 10), 200)
+            self.start(leaving)
+            self.assertEqual([sell(leaving, "tea"), sell(leaving, key)], [200, 409])
+        with ThreadPoolExecutor(2) as pool:
+            self.assertEqual(list(pool.map(Server.stop, (a, b))), [0, 0])
+        self.start(b)
+        self.assertEqual([sell(b, "tea", 4), sell(b, "tea", wait="1s")], [200, 503])
+
+    def test_a_server_whose_share_is_with_a_dead_neighbour_waits_for_a_release(self):
+        a, b = self.stocked_shop("ab")
+        b.stop()
+        a.stop(signal.SIGKILL)
+        self.start(b)
+        self.assertEqual(sell(b, "pie", wait="5s"), 503)
+        eventually(lambda: standing(b)["a"]["stranded"] == 3, "stranded rights")
+        b.ctl("rights", "release", "a", "--confirm=a")
+        self.assertEqual(sell(b, "pie", 10), 200)
+        self.start(a)
+        self.assertEqual([sell(a, "tea", 5), sell(a, "pie")], [200, 409])
+        self.expect_holders([a, b], "rice", {"a": 5, "b": 5})
+
+    @pytest.mark.release
+    def test_a_server_keeps_its_share_beside_an_old_neighbour(self):
+        a, b = self.stocked_shop("ab", old="a", release="b789e0fb")
+        self.assertEqual(b.stop(), 0)
+        self.assertEqual([sell(a, "pie", 5), sell(a, "pie", wait="1s")], [200, 503])
+        a.stop()
+        self.start(b)
+        self.assertEqual(sell(b, "pie", 5), 200)
+
+
 class Releasing(RightsTestCase):
+    def test_the_centre_sees_stranded_stock_and_releases_it_while_the_shop_is_online(self):
+        a, b = self.open_shop("ab")
+        self.add(self.centre, {"soup": 10})
+        self.expect_holders([a, b], "soup", {"a": 5, "b": 5})
+
+        def rights(command):
+            return self.centre.ctl("rights", *command.split(), check=False)
+
+        def is_reported():
+            return b"stock_stranded" in self.centre.admin("GET", "/v1/sites").body
+
+        self.assertIn("is running", rights("release s1/b --confirm=b").stderr)
+        self.assertIn("no site", rights("status --site=nowhere").stderr)
+        self.kill(b, [a])
+        eventually(is_reported, "the health issue")
+        self.assertRegex(rights("status --site=s1").stdout, r"s1/b +no +no +1")
+        self.assertEqual(self.centre.admin("POST", "/v1/ask/s1/a?question=releaseRights&subject=b").status, 400)
+        self.assertIn("to s1/a", rights("release s1/b --confirm=b").stdout)
+        self.assertEqual([sell(a, "soup", 10), sell(a, "soup")], [200, 409])
+        eventually(lambda: not is_reported(), "the issue to end")
+        a.stop()
+        eventually(lambda: "a" not in alive(self.centre), "the shop to be offline")
+        self.assertIn("s1 is offline, so nothing was released", rights("release s1/a --confirm=a").stderr)
+
     def test_the_survivors_sell_everything_once_and_the_server_returns(self):
         a, b, c = self.open_shop("abc")
         self.add(self.centre, {"soup": 30, "tea": 30, "rice": 30})
@@ -205,7 +283,7 @@ class Releasing(RightsTestCase):
 
         # The centre has not seen the death, so it gives the dead server a share of a new delivery.
         for server in (b, c):
-            server.stop()
+            server.stop(signal.SIGKILL)
         self.centre.start()
         self.add(self.centre, {"late": 3})
         self.expect_holders([self.centre], "late", {"a": 1, "b": 1, "c": 1})
@@ -216,7 +294,7 @@ class Releasing(RightsTestCase):
 
         # Only the heir knows of this sale, and it is down when the released server returns.
         self.centre.stop()
-        c.stop()
+        c.stop(signal.SIGKILL)
         self.assertEqual(sell(b, "tea", 15), 200)
         b.stop()
         for server in (c, a):
