@@ -22,6 +22,12 @@ def test_two_tills_sell_no_seat_twice(command):
     command("cluster/chaos", "--seats", 1000 if is_release_check() else 60)
 
 
+@pytest.mark.release
+@pytest.mark.parametrize("fault", ["replaced", "restored"])
+def test_a_server_that_catches_up_slowly_sells_no_seat_twice(command, fault):
+    command("cluster/chaos", "--seats", 2000, "--fault", fault)
+
+
 def test_a_takeover_and_a_split_match_the_model(command):
     command(*OPERATIONS, "--replay", SEQUENCES / "takeover-and-split.ops")
 

@@ -19,7 +19,7 @@ from .checker import Violation
 from .language import FIRST_SERVERS, GROUP, INDEXED_NAMESPACES, NAMESPACES, SERVERS, SHOPS, TILL_NAMESPACE, Operation
 from .model import Disk, Model, Scope, scope_at
 from .nodes import Node, PostgresNode
-from .values import FIELD, HOLD_NAMESPACE, put_request, records_path, stored_key
+from .values import FIELD, HOLD_NAMESPACE, SEAT_NAMESPACE, put_request, records_path, stored_key
 
 SHORT_PERIOD_SECONDS = 2
 PERIODS = {"short": f"{SHORT_PERIOD_SECONDS}s", "forever": "forever"}
@@ -57,6 +57,7 @@ class Fleet:
         for namespace in NAMESPACES:
             self._define("c1", namespace)
         mesh.namespace(self.nodes["c1"].active, HOLD_NAMESPACE, "register", audience="site")
+        mesh.namespace(self.nodes["c1"].active, SEAT_NAMESPACE, "counter", audience="site")
         for namespace in INDEXED_NAMESPACES:
             self._put_as_admin("c1", f"/v1/indexes/{namespace}", {"fields": [FIELD]})
 

@@ -10,6 +10,7 @@ from chaos.receipts import check_series
 from harness import Sandbox
 from harness.pgcluster import Database
 
+from .box_office import BoxOffice
 from .checker import Violation, check, check_progress
 from .fleet import SHORT_PERIOD_SECONDS, Failure, Fleet
 from .language import NAMESPACES, OPENING, SERVERS, TILL_NAMESPACE, Operation
@@ -34,7 +35,10 @@ class Run:
         self.orders = 0
         self._is_finished = False
         self._numbers = itertools.count(1)
+        self._box_office = BoxOffice(self.fleet) if self.fleet.has_recent_features else None
         self._settle()
+        if self._box_office:
+            self._box_office.open()
         for operation in OPENING:
             self.fleet.perform(operation)
             self.model.apply(operation)
@@ -57,7 +61,7 @@ class Run:
                 finished.set()
             orders = tills.result()
         self.model.apply(operation)
-        orders += [self._sell(disk.name) for disk in self.model.online]
+        orders += self._sell_everywhere(first=operation["TARGET"])
         self.model.sell(orders)
         self.orders += len(orders)
         if self._makes_tombstones_due(operation):
@@ -73,6 +77,8 @@ class Run:
         """Check the receipt numbers that the tills got, and that every hold expires."""
         if problems := list(check_series(self.fleet.receipts)):
             raise Failure(*(Violation("misnumbered", problem) for problem in problems))
+        if self._box_office:
+            self._box_office.close()
         self._is_finished = True
         self._settle()
 
@@ -92,6 +98,17 @@ class Run:
         key = f"order-{next(self._numbers)}"
         self.fleet.write(name, scope_at(SERVERS[name], TILL_NAMESPACE), key)
         return name, key
+
+    def _sell_everywhere(self, first: str) -> list[tuple[str, str]]:
+        """An operation's target goes first, because it may still be catching up."""
+        orders = []
+        for disk in sorted(self.model.online, key=lambda disk: disk.name != first):
+            if self._box_office:
+                self._box_office.resell(disk)
+            orders.append(self._sell(disk.name))
+            if self._box_office:
+                self._box_office.sell(*orders[-1])
+        return orders
 
     def _sell_until(self, finished: threading.Event, names: list[str]) -> list[tuple[str, str]]:
         orders = []

@@ -8,6 +8,7 @@ FIELD = "label"
 FILE_TYPE = "application/vnd.holdfast.file+json"
 FILE_NAMESPACES = ("visits", "offers")
 HOLD_NAMESPACE = "holds"
+SEAT_NAMESPACE = "seats"
 # Holds must expire within the run, and customers must outlast it.
 PARAMETERS = {TILL_NAMESPACE: "series=receipt", HOLD_NAMESPACE: "ttl=3s", "customers": "ttl=7d"}
 

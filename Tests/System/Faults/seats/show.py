@@ -17,6 +17,7 @@ from .till import RECIPE, Till
 
 SALES_IN_FLIGHT = 24
 HEAL_SECONDS = 120
+BATCH_WRITES = 1000
 
 
 class Show:
@@ -27,8 +28,7 @@ class Show:
     def run(self, office: Site) -> list[str]:
         """Return the violations."""
         cluster = self._cluster
-        RECIPE["open_show"](office, self._fault, self._seats, site=SITE)
-        assert wait_for_equal_digests(cluster.hosts, HEAL_SECONDS), "the seats did not reach the site"
+        open_show(cluster, office, self._fault, self._seats)
         with ExitStack() as stack:
             stack.enter_context(cluster.network.partition(cluster.centre.ip, [host.ip for host in cluster.site]))
             sales = self._sell([self._till(host, stack) for host in cluster.site])
@@ -36,12 +36,7 @@ class Show:
         cluster.centre.stop()
         cluster.centre.start()
         hosts = [host for host in cluster.hosts if self._fault != "lost" or host is not cluster.site[0]]
-        assert wait_for_equal_digests(hosts, HEAL_SECONDS), "the servers did not converge"
-        return [
-            f"{self._fault}: at {host.name}, {violation}"
-            for host in hosts
-            for violation in check(sales, self._read(host, "tickets", "seat"), dict(self._read(host, "seats", "value")))
-        ]
+        return judge(hosts, self._fault, sales)
 
     def _till(self, host: Host, stack: ExitStack) -> Till:
         """The till shares its server's network, so a split LAN also separates it from the other server."""
@@ -71,6 +66,23 @@ class Show:
         print(f"{self._fault}: {first}; in the end {tally()}; {time.monotonic() - began:.0f} s", flush=True)
         return sales()
 
-    def _read(self, host: Host, namespace: str, member: str) -> list[tuple[str, Any]]:
-        records = host.pages(f"/v1/records/{namespace}?site={SITE}&prefix={self._fault}/&limit=1000", "records")
+
+def open_show(cluster: Cluster, office: Site, show: str, seats: list[str]) -> None:
+    for start in range(0, len(seats), BATCH_WRITES):
+        RECIPE["open_show"](office, show, seats[start : start + BATCH_WRITES], site=SITE)
+    assert wait_for_equal_digests(cluster.hosts, HEAL_SECONDS), "the seats did not reach the site"
+
+
+def judge(hosts: list[Host], show: str, sales: list[Sale]) -> list[str]:
+    """Return the violations at the servers, once they have converged."""
+
+    def read(host: Host, namespace: str, member: str) -> list[tuple[str, Any]]:
+        records = host.pages(f"/v1/records/{namespace}?site={SITE}&prefix={show}/&limit=1000", "records")
         return [(record["key"].partition("/")[2], record["value"][member]) for record in records]
+
+    assert wait_for_equal_digests(hosts, HEAL_SECONDS), "the servers did not converge"
+    return [
+        f"{show}: at {host.name}, {violation}"
+        for host in hosts
+        for violation in check(sales, read(host, "tickets", "seat"), dict(read(host, "seats", "value")))
+    ]
