@@ -54,8 +54,16 @@ public struct SiteRightsView: Codable, Hashable, Sendable {
     public let heir: String?
     /// False if there are too many counters to examine, so that `stranded` is a lower bound.
     public let complete: Bool
+    /// The responding server, while it uses no rights because its database may lack sales.
+    public let catchingUp: String?
 
-    package init(servers: [Server], heir: String?, complete: Bool) {
+    private enum CodingKeys: String, CodingKey {
+        case servers, heir, complete
+        case catchingUp = "catching_up"
+    }
+
+    package init(servers: [Server], heir: String?, complete: Bool, catchingUp: String?) {
+        self.catchingUp = catchingUp
         (self.servers, self.heir, self.complete) = (servers, heir, complete)
     }
 }

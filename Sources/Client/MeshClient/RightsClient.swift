@@ -26,6 +26,14 @@ public struct RightsClient: Sendable {
             "/v1/rights/\(NodeClient.escape(namespace))/\(NodeClient.escape(key))\(query)")
     }
 
+    /// Lets the connected server sell with a floor although no peer has confirmed its counters.
+    ///
+    /// Whatever was sold after its backup or copy was made can be sold again.
+    public func resume() async throws -> SiteRightsView {
+        let call = Call(method: "POST", path: "/v1/rights-resumption")
+        return try NodeClient.decode(try await node.connection.answer(call))
+    }
+
     /// Lets the site sell the share of a server that is switched off.
     ///
     /// Stock is sold twice if that server is running, or made sales that no neighbour has.

@@ -188,7 +188,7 @@ package struct Engine {
                 request: bytes, on: link, isRevoked: isRevoked, isDraining: departure.isDraining,
                 links: links, membership: membership, &out)
         case .holding(let bytes): try receive(Holding(fromPeer: bytes), on: link)
-        case .rights, .routedRights, .fence, .fenced, .stopping, .acceptsRights:
+        case .rights, .routedRights, .fence, .fenced, .stopping, .acceptsRights, .catchingUp:
             try negotiator.receive(
                 message, on: link, routes: routes, roster: roster, host: selfCheck, now: now, &out)
         case .delivered(let positions) where positions.isEmpty && link.isSameSite:
@@ -271,11 +271,9 @@ package struct Engine {
         guard links.count <= tuning.linksAtOnce || nextLinkScan <= now else { return }
         nextLinkScan = now.advanced(by: tuning.lookInterval)
         clock.evaluate(links: links, keepAlive: keepAlive, membership: membership, now: now, &out)
-        for id in links.ids
-        where departure.isHandingOver || keepAlive.isDue(id, now: now)
-            || replicator.isDue(id, now: now)
-        {
-            if let link = links[id] { tick(link, now) }
+        for id in links.ids {
+            let isDue: Bool = keepAlive.isDue(id, now: now) || replicator.isDue(id, now: now)
+            if isDue || departure.isHandingOver, let link = links[id] { tick(link, now) }
         }
     }
 
@@ -325,6 +323,7 @@ package struct Engine {
         if case .refused(let refusal) = result {
             return links.punish(id, for: .violation(.sync(refusal), .syncRefused), now: now, &out)
         }
+        negotiator.compared(result, on: id)
         let isInSync: Bool = replicator.evaluate(result, of: session, on: link, now: now)
         if isInSync {
             gateway.centreConfirmed(delivery.provenInSync(id, links: links, &out), now: now)
@@ -376,6 +375,7 @@ package struct Engine {
         replicator.add(link, links: links, now: now, &out)
         acknowledger.linkUp(link.node)
         delivery.add(link)
+        negotiator.add(link, &out)
         admit(link.certificate, now)
         membership.keyed(link.node, sends: nil, receives: origin.datagramKey)
         roster.sendRevocations(to: link, membership: membership, &out)

@@ -25,7 +25,14 @@ final class CatchUpMonitor: Sendable {
     private let hasConfiguredSeeds: Bool
     private let isPassPending: Atomic<Bool> = Atomic(false)
     private let lastFailure: Mutex<(any Error)?> = Mutex(nil)
+    /// The content of the `CopyNote` on disk.
+    private let savedNote: Mutex<[UInt8]?> = Mutex(nil)
+    private let saving: Mutex<Void> = Mutex(())
+    private let isFinished: Atomic<Bool> = Atomic(false)
+    private let isMarked: Atomic<Bool> = Atomic(false)
 
+    private var note: CopyNote { CopyNote(store) }
+    private var isBehind: Bool { scopes.isNewOrRestored || store.rights.directory.isCatchingUp }
     private var scopes: AccessScopes { store.accessScopes }
     private var isCentral: Bool { store.identity.certificate.ticket.isCentral }
 
@@ -34,20 +41,30 @@ final class CatchUpMonitor: Sendable {
         self.store = store
         self.marker = marker
         self.hasConfiguredSeeds = hasConfiguredSeeds
-        do { try start() } catch { lastFailure.withLock { $0 = error } }
+        for step in [start, withholdRights, confirmUnsharedScopes, save] {
+            do { try step() } catch { lastFailure.withLock { $0 = error } }
+        }
     }
 
     private func start() throws {
         // A server with a failing disk must still start. What it has read so far decides then.
         scopes.start(isNewOrRestored: true, isEmpty: false)
+        isMarked.store(true, ordering: .relaxed)
         let mark: [UInt8]? = try marker.read()
+        isMarked.store(mark != nil, ordering: .relaxed)
         scopes.start(isNewOrRestored: mark != nil, isEmpty: false)
         let isEmpty: Bool = try !scopes.hasPolicies()
         let isBehind: Bool =
             try (isEmpty || mark != nil) && !isOnlyHolder(of: NamespacePolicy.scope)
         scopes.start(isNewOrRestored: isBehind, isEmpty: isEmpty || mark == Self.beganEmpty)
-        try confirmUnsharedScopes()
-        try setMarker(isBehind)
+    }
+
+    /// An unreadable note counts as absent, so that a failing file alone stops no till.
+    private func withholdRights() throws {
+        var stored: [UInt8]?
+        defer { if note.mayLackSales(stored: stored) { store.rights.apply(.unconfirmed) } }
+        stored = try note.read()
+        savedNote.withLock { [stored] in $0 = stored }
     }
 
     /// The initialiser cannot report its failure, because the store has no observers yet.
@@ -58,8 +75,12 @@ final class CatchUpMonitor: Sendable {
 
     /// Returns the next blocking step, unless the database has caught up.
     func nextPass(of engine: Engine) -> (@Sendable () -> Void)? {
-        guard scopes.isNewOrRestored || !scopes.unconfirmed.isEmpty,
-            !isPassPending.exchange(true, ordering: .relaxed)
+        if isFinished.load(ordering: .relaxed) { return nil }
+        guard isBehind || !scopes.unconfirmed.isEmpty || hasUnsavedState else {
+            isFinished.store(savedNote.withLock { $0 } == note.current, ordering: .relaxed)
+            return nil
+        }
+        guard !isPassPending.exchange(true, ordering: .relaxed)
         else { return nil }
         let peers = SyncedPeers(engine.peers, exchanges: engine.allExchanges, site: store.site)
         return { [self] in
@@ -74,9 +95,8 @@ final class CatchUpMonitor: Sendable {
     private func advance(with peers: SyncedPeers) throws {
         try scopes.recheck()
         try confirmUnsharedScopes()
-        guard scopes.isNewOrRestored, try hasCaughtUp(with: peers) else { return }
-        scopes.finish()
-        try setMarker(false)
+        if scopes.isNewOrRestored, try hasCaughtUp(with: peers) { scopes.finish() }
+        try save()
     }
 
     private func hasCaughtUp(with peers: SyncedPeers) throws -> Bool {
@@ -87,6 +107,13 @@ final class CatchUpMonitor: Sendable {
 
     private func confirmUnsharedScopes() throws {
         for scope in scopes.unconfirmed where try isOnlyHolder(of: scope) { scopes.confirm(scope) }
+        let directory: RightsDirectory = store.rights.directory
+        guard isCentral, directory.isCatchingUp else { return }
+        if try isOnlyHolder(of: NamespacePolicy.scope) { return store.rights.confirm(nil) }
+        for scope in try store.rights.counterScopes(of: store.appSite)
+        where try directory.isCatchingUp(on: scope) && isOnlyHolder(of: scope) {
+            store.rights.confirm([scope])
+        }
     }
 
     /// Whether no other server can hold a scope. The centre holds those of every site.
@@ -103,9 +130,32 @@ final class CatchUpMonitor: Sendable {
             && store.peers.addresses().isEmpty
     }
 
-    private func setMarker(_ isBehind: Bool) throws {
-        guard try isBehind != (marker.read() != nil) else { return }
-        if isBehind { try marker.write(Self.beganEmpty) } else { try marker.remove() }
+    /// A marker stays until the rights are confirmed too, so that its removal means "ready".
+    private var needsMarker: Bool {
+        isMarked.load(ordering: .relaxed) ? isBehind : scopes.isNewOrRestored
+    }
+
+    private var hasUnsavedState: Bool {
+        store.suspension == nil
+            && (savedNote.withLock { $0 } != note.current
+                || needsMarker != isMarked.load(ordering: .relaxed))
+    }
+
+    /// Brings the marker and the note up to date. This blocks on the disk.
+    func save() throws {
+        guard hasUnsavedState else { return }
+        try saving.withLock { _ in
+            let isNeeded: Bool = needsMarker
+            if isNeeded, !isMarked.load(ordering: .relaxed) {
+                try marker.write(Self.beganEmpty)
+                isMarked.store(true, ordering: .relaxed)
+            }
+            let value: [UInt8] = note.current
+            if savedNote.withLock({ $0 }) != value { try note.write(value) }
+            savedNote.withLock { $0 = value }
+            if !isNeeded, try marker.read() != nil { try marker.remove() }
+            isMarked.store(isNeeded, ordering: .relaxed)
+        }
     }
 }
 

@@ -40,6 +40,7 @@ package struct EngineDriver {
 
     /// Saves the reports that the engine holds only in memory. This blocks on the disk.
     package mutating func stop() {
+        store.attempt("save the state of the catch-up", catchUp.save)
         guard let request = engine.takeUnsaved(now: scheduler.now, isStopping: true) else { return }
         _ = StoreRequestHandler(store: store).respond(to: request)
     }

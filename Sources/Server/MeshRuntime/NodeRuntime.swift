@@ -3,6 +3,7 @@
 package import MeshCore
 package import MeshEngine
 internal import MeshMembership
+internal import MeshReplication
 package import MeshStore
 internal import MeshTrust
 internal import Synchronization
@@ -83,6 +84,10 @@ package final class NodeRuntime: Sendable {
         store.observe(observers)
         for input in try Startup(store: store).run() { scheduler.post(input) }
         catchUp.reportLastFailure()
+        if let scopes = store.rights.directory.confirmedScopes {
+            scheduler.post(.rightsChanged(.unconfirmed))
+            scheduler.post(.rightsChanged(.confirmed(scopes)))
+        }
     }
 
     /// Creates the engine.

@@ -95,10 +95,12 @@ final class RightsRebalancer: Sendable {
     private func scanPage(now: Instant) throws {
         let directory: RightsDirectory = store.rights.directory
         guard let scan = state.withLock({ $0.scans.last }), !directory.isSuspended,
-            store.writeRefusal == nil
+            !directory.isAwaitingLastSales, store.writeRefusal == nil
         else { return state.withLock { $0.next = now } }
         // An incomplete scope may show rights that this server has spent, so the others go first.
-        guard !store.accessScopes.missing.mayAffect(scan.scope) else {
+        guard !store.accessScopes.missing.mayAffect(scan.scope),
+            !directory.isCatchingUp(on: scan.scope)
+        else {
             return state.withLock { state in
                 state.scans = [scan] + state.scans.dropLast()
                 state.next = now

@@ -38,7 +38,7 @@ final class ShareMover: Sendable {
     func resumeStop() { waiter.withLock { $0.take() }?() }
 
     private func hasRightsToGive() throws -> Bool {
-        guard try store.rights.hasAllCounters() else { return false }
+        guard !store.rights.directory.isCatchingUp else { return false }
         let own: NodeID = store.author.node
         let isInvolved: Bool = store.rights.directory.shares.contains {
             !$0.isWithOwner && ($0.holder == own || $0.giver == own)
@@ -70,7 +70,7 @@ final class ShareMover: Sendable {
         scheduler.runStoreWork(mayBlock: true) { [self] in
             do {
                 guard store.rights.directory.custody(of: move.next.owner) == move.previous,
-                    try store.rights.hasAllCounters()
+                    !store.rights.directory.isCatchingUp
                 else { return finish(move) }
                 try work()
             } catch {

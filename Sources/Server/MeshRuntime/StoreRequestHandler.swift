@@ -72,7 +72,11 @@ package struct StoreRequestHandler {
     private func compare(_ session: inout SyncSession, _ turn: SyncTurn?) -> ComparisonResult {
         let result: ComparisonResult? = store.attempt("compare digests with a peer") {
             do {
-                if let turn { return .outcome(try store.answer(turn, in: &session)) }
+                if let turn {
+                    var outcome: SyncSession.Outcome = try store.answer(turn, in: &session)
+                    outcome.counters = try store.rights.compare(outcome.scopes, of: session)
+                    return .outcome(outcome)
+                }
                 var outcome = SyncSession.Outcome()
                 outcome.reply = try store.consult { try session.begin($0) }
                 return .outcome(outcome)

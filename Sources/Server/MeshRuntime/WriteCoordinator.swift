@@ -112,6 +112,11 @@ package final class WriteCoordinator: Sendable {
         _ request: WriteRequest, with error: StoreError, deadline: Instant, reply: @escaping Reply
     ) {
         guard let key = request.idempotency?.name else { return reply(.failure(error)) }
+        if case .floor(let shortage) = error.cause,
+            store.rights.directory.isCatchingUp(on: shortage.lacking.scope)
+        {
+            return reply(.failure(.outcomeUnknown(.rightsUnconfirmed)))
+        }
         let isWaiting: Bool = waitingAttempts.withLock { $0[key] != nil }
         switch RefusalDecision(error, of: request, hasWaitingAttempt: isWaiting) {
         case .respond(let response): reply(.failure(response))

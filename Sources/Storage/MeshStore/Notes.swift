@@ -26,6 +26,8 @@ package enum NoteKind: String, CaseIterable, Sendable {
     case permanent
     /// The timers of keys that expire. There may be too many for `NoteStore.all(_:)`.
     case expiry
+    /// Which copy of the database is known to lack no sales.
+    case copy
 }
 
 /// Local key-value data beside the records, such as peer addresses. It is never replicated.

@@ -8,7 +8,7 @@ struct RightsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rights",
         abstract: "Show and release the rights to sell from bounded counters.",
-        subcommands: [Status.self, Show.self, Release.self])
+        subcommands: [Status.self, Show.self, Release.self, Resume.self])
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -52,6 +52,11 @@ struct RightsCommand: AsyncParsableCommand {
         }
 
         private func explain(_ view: SiteRightsView) {
+            if let server = view.catchingUp {
+                Console.complain(
+                    "\(server) may lack sales, and sells with a floor only once it has caught up; if it stays offline, run there: meshctl rights resume"
+                )
+            }
             for server in view.servers {
                 if let holder = server.holder {
                     Console.complain("\(server.server) has handed its rights to \(holder)")
@@ -96,6 +101,42 @@ struct RightsCommand: AsyncParsableCommand {
                 }
                 return .success
             }
+        }
+    }
+
+    struct Resume: AsyncParsableCommand {
+        private static let risk: String = """
+            Whatever was sold after this server's backup or copy was made can be sold again, also \
+            by neighbours that catch up with it.
+            """
+
+        static let configuration = CommandConfiguration(
+            commandName: "resume",
+            abstract: "Let a restored server sell with a floor while it is offline.",
+            discussion: """
+                A server whose database is new, restored, rebuilt or copied uses no rights until \
+                it has caught up with a peer. Run this against that server to end the wait.
+
+                \(risk)
+
+                Example:
+                  meshctl rights resume --confirm=a
+                """)
+
+        @OptionGroup var connection: Connection
+        @Option(help: "Confirm without a prompt by repeating the server's name.")
+        var confirm: String?
+
+        func run() async throws {
+            let client = RightsClient(try connection.client())
+            guard let server = try await client.site().catchingUp else {
+                return Console.line("this server is not catching up, so nothing was changed")
+            }
+            let name: String = server.split(separator: "/").last.map(String.init) ?? server
+            if confirm == nil { Console.complain(Self.risk) }
+            try Console.demand(name, given: confirm, to: "let \(server) sell without catching up")
+            _ = try await client.resume()
+            Console.line("\(server) no longer waits for its peers")
         }
     }
 

@@ -54,7 +54,7 @@ struct RightsBroker {
     mutating func seek(
         _ want: RightsSearch.Want, routes: RightsRoutes, now: Instant, _ out: inout Output
     ) {
-        if holders.directory.isSuspended {
+        if mustWait(want) {
             guard parked.count < RightsSearch.wantsMax else {
                 return out.emit(.rightsSought(want.number, from: nil))
             }
@@ -66,18 +66,22 @@ struct RightsBroker {
         perform(effects, routes: routes, &out)
     }
 
+    private func mustWait(_ want: RightsSearch.Want) -> Bool {
+        holders.directory.isSuspended || holders.directory.isCatchingUp(on: want.message.scope)
+    }
+
     mutating func tick(routes: RightsRoutes, now: Instant, _ out: inout Output) {
         let effects = search.tick(now: now) { [holders] in
             routes.distance(to: holders.node(named: $0))
         }
         perform(effects, routes: routes, &out)
-        let isSuspended: Bool = holders.directory.isSuspended
-        for want in parked where !isSuspended || want.isOver(now) {
+        let due: [RightsSearch.Want] = parked.filter { !mustWait($0) || $0.isOver(now) }
+        parked = parked.filter { mustWait($0) && !$0.isOver(now) }
+        for want in due {
             let own = CounterRights.Holder(
                 name: CounterCell.Transfer.name(of: routes.links.own.node), amount: 0)
-            out.emit(.rightsSought(want.number, from: isSuspended ? nil : own))
+            out.emit(.rightsSought(want.number, from: mustWait(want) ? nil : own))
         }
-        parked.removeAll { !isSuspended || $0.isOver(now) }
         for one in delayed where one.until <= now { out.emit(.transfer(one.link, one.wish)) }
         delayed.removeAll { $0.until <= now }
         for (id, arrival) in routed where now.since(arrival.at) >= Self.routedPeriod {

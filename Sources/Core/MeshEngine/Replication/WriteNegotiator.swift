@@ -10,6 +10,7 @@ internal import MeshTrust
 /// or fences to refuse it. Neither waits for a server whose rights an operator has released.
 struct WriteNegotiator {
     private var rights: RightsBroker
+    private var catchUp: CounterCatchUp = CounterCatchUp()
     private var fences: FenceBroker = FenceBroker()
     private var handover: HandoverBroker = HandoverBroker()
 
@@ -47,8 +48,11 @@ struct WriteNegotiator {
             try rights.receive(routed: bytes, on: link, routes: routes, now: now, &out)
         case .stopping, .acceptsRights:
             // In a large site, the owner of a share might never link with its holder again.
-            let isAble: Bool = !host.isDiskFailing && !isRevoked && !routes.membership.isLargeSite
+            let isAble: Bool =
+                !rights.holders.directory.isCatchingUp && !host.isDiskFailing && !isRevoked
+                && !routes.membership.isLargeSite
             handover.receive(message, on: link, isAble: isAble, &out)
+        case .catchingUp(let value): catchUp.receive(isCatchingUp: value, on: link, &out)
         default: try fences.receive(message, on: link, &out)
         }
     }
@@ -71,12 +75,24 @@ struct WriteNegotiator {
     ) {
         fences.tick(now: now, &out)
         rights.holders.tick(links: routes.links, replicator: &replicator, now: now, &out)
+        catchUp.tick(&rights.holders, routes: routes, replicator: &replicator, now: now, &out)
         handover.tick(
             rights.holders.directory, links: routes.links, replicator: &replicator, now: now, &out)
         rights.tick(routes: routes, now: now, &out)
     }
 
+    mutating func compared(_ result: ComparisonResult, on id: LinkID) {
+        guard case .outcome(let outcome) = result, let counters = outcome.counters else { return }
+        catchUp.note(counters, on: id)
+    }
+
+    mutating func add(_ link: Link, _ out: inout Output) {
+        rights.holders.hasLinked = true
+        catchUp.add(link, directory: rights.holders.directory, &out)
+    }
+
     mutating func remove(_ id: LinkID) {
+        catchUp.remove(id)
         rights.remove(id)
         handover.remove(id)
     }

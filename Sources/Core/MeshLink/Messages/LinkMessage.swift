@@ -74,6 +74,8 @@ package enum LinkMessage: Hashable, Sendable {
     case stopping
     /// The response to `stopping`.
     case acceptsRights(Bool)
+    /// Whether the sender may lack sales, so that agreeing with it proves nothing about counters.
+    case catchingUp(Bool)
     /// What a server says of itself, and how many milliseconds ago it did.
     case report(age: UInt32, [UInt8])
     /// The sender pays for traffic on this link: both ends keep idle traffic low.
@@ -164,6 +166,7 @@ package enum LinkMessage: Hashable, Sendable {
         case addresses = 100
         case stopping = 102
         case acceptsRights = 104
+        case catchingUp = 106
     }
 
     /// The type byte and the fields.
@@ -204,6 +207,7 @@ package enum LinkMessage: Hashable, Sendable {
         case .window(let count): Self.put(&writer, .window) { $0.u32(count) }
         case .want(let bytes): Self.put(&writer, .want) { $0.append(bytes) }
         case .holding(let bytes): Self.put(&writer, .holding) { $0.append(bytes) }
+        case .catchingUp(let value): Self.put(&writer, .catchingUp) { $0.u8(value ? 1 : 0) }
         case .stopping: Self.put(&writer, .stopping) { _ in }
         case .acceptsRights(let does): Self.put(&writer, .acceptsRights) { $0.u8(does ? 1 : 0) }
         case .routedRights(let bytes): Self.put(&writer, .routedRights) { $0.append(bytes) }
@@ -287,6 +291,7 @@ package enum LinkMessage: Hashable, Sendable {
         case .key: self = .key(try reader.bytes32())
         case .window: self = .window(try reader.u32())
         case .want: self = .want(try reader.take(reader.left))
+        case .catchingUp: self = .catchingUp(try reader.boolean("catching up"))
         case .stopping: self = .stopping
         case .acceptsRights: self = .acceptsRights(try reader.boolean("accepts rights"))
         case .routedRights: self = .routedRights(try reader.take(reader.left))

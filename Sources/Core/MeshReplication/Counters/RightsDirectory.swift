@@ -42,6 +42,12 @@ package struct RightsDirectory: Sendable {
         case released(Set<NodeID>)
         /// Whether this server has yet to hear from its neighbours since it started.
         case starting(Bool)
+        /// This database may lack sales, because it is new, restored, rebuilt or a copy.
+        case unconfirmed
+        /// It lacks nothing of these scopes; nil stands for all.
+        case confirmed(Set<Scope>?)
+        /// Whether peers may still be sending the last sales of a former server of this site.
+        case awaitingLastSales(Bool)
         /// The shares of this site that have ever been handed over, by owner.
         case custody([NodeID: ShareCustody])
         /// This server is about to give a share away, and must not use it any more.
@@ -59,6 +65,9 @@ package struct RightsDirectory: Sendable {
     package private(set) var partitions: PartitionMap?
     package private(set) var released: Set<NodeID> = []
     package private(set) var isStarting: Bool = false
+    /// Nil unless the database may lack sales. It then lists the scopes that are complete already.
+    package private(set) var confirmedScopes: Set<Scope>?
+    package private(set) var isAwaitingLastSales: Bool = false
     package private(set) var custody: [NodeID: ShareCustody] = [:]
     private var surrendered: [NodeID: ShareCustody] = [:]
 
@@ -74,6 +83,9 @@ package struct RightsDirectory: Sendable {
         case .partitions(let map): partitions = map
         case .released(let nodes): released = nodes
         case .starting(let value): isStarting = value
+        case .unconfirmed: confirmedScopes = []
+        case .confirmed(let scopes): confirmedScopes = scopes.flatMap { confirmedScopes?.union($0) }
+        case .awaitingLastSales(let value): isAwaitingLastSales = value
         case .custody(let shares): custody = shares
         case .surrendered(let share): surrendered[share.owner] = share
         }
@@ -93,6 +105,11 @@ package struct RightsDirectory: Sendable {
     private func mayUse(_ share: ShareCustody) -> Bool {
         share.holder == own && share.isAccepted && surrendered[share.owner] != share
     }
+
+    package var isCatchingUp: Bool { confirmedScopes != nil }
+
+    /// Whether a scope may show rights that were spent. `succession` then withholds them all.
+    package func isCatchingUp(on scope: Scope) -> Bool { confirmedScopes?.contains(scope) == false }
 
     /// Whether this server must neither spend nor give rights, since another may have claimed them.
     package var isSuspended: Bool {
@@ -132,7 +149,7 @@ package struct RightsDirectory: Sendable {
             partition = partitions?.share(of: owner).owner
             succession.chargesDebts = true
         }
-        for name in concerned {
+        for name in concerned where name != site || !isAwaitingLastSales {
             for server in servers(of: name) where server.state == .former {
                 // A split leaves the old partition without servers.
                 let fallback: String? = server.isCentral ? partition : nil
@@ -143,7 +160,9 @@ package struct RightsDirectory: Sendable {
             succession.heirs[CounterCell.Transfer.name(of: node)] = heir?.name
         }
         if !custody.isEmpty { addCustody(to: &succession, in: scope) }
-        if isSuspended { succession.suspended = CounterCell.Transfer.name(of: own) }
+        if isSuspended || isCatchingUp(on: scope) {
+            succession.suspended = CounterCell.Transfer.name(of: own)
+        }
         return succession
     }
 

@@ -35,6 +35,8 @@ package struct SyncSession: Sendable {
         package var held = 0
         /// What the turn shows about single scopes.
         package var scopes: ScopeAgreement?
+        /// The store adds this while it is catching up on counters.
+        package var counters: CounterComparison?
         /// Neighbours' logs, and the ranges in which superseded cells are missing here.
         package var backfills: [LogName: ClosedRange<UInt64>] = [:]
 
@@ -53,7 +55,7 @@ package struct SyncSession: Sendable {
     package var withoutDescent: Set<Scope> = []
 
     let salt: Salt
-    private let mayShare: @Sendable (Scope) -> Bool
+    package let mayShare: @Sendable (Scope) -> Bool
     private let wasShared: @Sendable (Scope) -> Bool
     private let held: [Scope: Set<Author>]
     private let round: Int

@@ -54,11 +54,16 @@ struct ReplayLookup {
     }
 
     /// Replaces a refusal that records which have yet to arrive could contradict.
-    func qualify(_ refusal: WriteRefusal, of parts: [RequestPart], in work: Workspace)
+    func qualify(
+        _ refusal: WriteRefusal, of parts: [RequestPart], rights: RightsDirectory,
+        in work: Workspace
+    )
         -> WriteRefusal
     {
         switch refusal {
         case .floor(let shortage) where !shortage.isSoldOut: return refusal
+        case .floor(let shortage) where rights.isCatchingUp(on: shortage.lacking.scope):
+            return .outcomeUnknown(.rightsUnconfirmed)
         case .floor(let shortage) where missing.mayAffect(shortage.lacking.scope):
             return .outcomeUnknown(.catchingUp)
         case .floor, .preconditionFailed, .exists, .inBatch(_, .preconditionFailed),

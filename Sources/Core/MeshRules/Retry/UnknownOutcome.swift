@@ -8,6 +8,7 @@ package enum UnknownOutcome: Hashable, Sendable {
     case rightsElsewhere(FloorShortage)
     case partlyReplicated
     case catchingUp
+    case rightsUnconfirmed
     case attemptWaiting
     case notFenced
 }
@@ -20,6 +21,8 @@ extension UnknownOutcome: CustomStringConvertible {
             case .partlyReplicated:
                 "another server has applied this request, and only part of it has arrived here"
             case .catchingUp: "this server is catching up, and may not know the counter's value"
+            case .rightsUnconfirmed:
+                "this server is catching up, and sells with a floor only once a peer has confirmed its counters (run: meshctl rights status)"
             case .attemptWaiting: "another attempt of this request is waiting at this server"
             case .notFenced:
                 "this server would refuse the request, but not every server of the site has ruled out an earlier attempt (run: meshctl peers)"

@@ -77,7 +77,7 @@ struct RequestWriter {
         do throws(WriteRefusal) {
             plans = try plan(parts, with: &writer, in: &work)
         } catch {
-            throw replays.qualify(error, of: parts, in: work)
+            throw replays.qualify(error, of: parts, rights: rights, in: work)
         }
         if let author = first.author, author != writer.author.current {
             for case .write in plans { throw .generationEnded }

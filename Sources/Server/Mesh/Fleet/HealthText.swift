@@ -43,7 +43,7 @@ struct HealthText {
         case .linkBlocked:
             "\(subject) answers UDP, but\(text(.servers, " ")) cannot connect to its TCP port\(port)"
         case .stockStranded:
-            "an unreachable server holds stock that \(subject) cannot sell with a floor"
+            "\(subject) cannot sell some stock with a floor: its holder is unreachable or catching up"
         case .siteVacant: "\(subject) was revoked, so its site has no server"
         case .contentBehind:
             "\(subject) is behind with\(release) and serves \(issue.text(.active) ?? "nothing")\(reason)"

@@ -44,6 +44,17 @@ public struct RightsService: Sendable {
         }
     }
 
+    /// Lets this server sell with a floor although no peer has confirmed its counters.
+    ///
+    /// Whatever was sold after its backup or copy was made can be sold again.
+    @discardableResult
+    public func resume() async throws(MeshError) -> SiteRightsView {
+        try await store.readers.perform {
+            store.rights.confirm(nil)
+            return try survey()
+        }
+    }
+
     package func holders(
         of key: RecordKey, in namespace: String, site: String?, as access: Access
     ) throws -> CounterRightsView {
@@ -136,6 +147,7 @@ public struct RightsService: Sendable {
         }
         return SiteRightsView(
             servers: servers, heir: try directory.heir.map { try name(of: $0.node) },
-            complete: isComplete)
+            complete: isComplete,
+            catchingUp: directory.isCatchingUp ? try name(of: store.author.node) : nil)
     }
 }

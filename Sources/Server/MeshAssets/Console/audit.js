@@ -24,6 +24,7 @@ const ACTIONS = [
   [/^DELETE pairings\/(.+)$/, "ended the access of $1"],
   [/^POST sync$/, "started a sync with the other servers"],
   [/^POST ask\/(.+)$/, "asked $1 for a diagnosis"],
+  [/^POST rights-resumption$/, "let this server sell before it had caught up"],
   [/^POST rights-releases\/(.+)$/, "released the stock that $1 held"],
   [/^PUT namespaces\/(.+)$/, "set the policy of $1"],
   [/^POST enrolments$/, "approved a server"],

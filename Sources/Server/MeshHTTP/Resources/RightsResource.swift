@@ -51,6 +51,12 @@ extension RightsResource {
             permission: .operatorGrant(.write), placement: .inquiry,
             responses: [.json(200, "The rights are released.", schema: siteSchema)],
             handler: .task { try await $0.rights.release($1) }),
+        Route(
+            .POST, "/v1/rights-resumption",
+            summary: "Use this server's counter rights although it has not caught up.",
+            permission: .operatorGrant(.write), placement: .local,
+            responses: [.json(200, "The server uses its rights.", schema: siteSchema)],
+            handler: .task { api, _ in try .json(try await api.rights.service.resume()) }),
     ]
 
     private static let siteSchema: Schema = {
@@ -67,7 +73,11 @@ extension RightsResource {
                 required: [
                     "servers": .list(server, "The one with the oldest ticket first."),
                     "complete": .flag("False if not all counters were examined."),
-                ], optional: ["heir": .text("The server that uses released rights.")]))
+                ],
+                optional: [
+                    "heir": .text("The server that uses released rights."),
+                    "catching_up": .text("The responding server, while it may lack sales."),
+                ]))
     }()
 
     private static let counterSchema: Schema = {

@@ -29,7 +29,7 @@ package struct RightsRegistry: Sendable {
         store.submit(.rebalanceRights(counters, done))
     }
 
-    private func counterScopes(of site: String) throws -> [Scope] {
+    package func counterScopes(of site: String) throws -> [Scope] {
         let scopes: [Scope] = try store.policies.all().filter { $0.policy.merge == .counter }
             .map { $0.policy.scope(of: $0.namespace, site: site) }
         return Set(scopes).sorted().filter { store.fleet.certificate.allows(.read, $0) }
@@ -64,13 +64,34 @@ package struct RightsRegistry: Sendable {
         return (counts, true)
     }
 
-    // MARK: Handovers
+    // MARK: Catching up
 
-    /// Returns false while this server may lack cells, or records of custody.
-    package func hasAllCounters() throws -> Bool {
-        try !(counterScopes(of: store.site) + [scope])
-            .contains(where: store.accessScopes.missing.mayAffect)
+    /// What a turn of anti-entropy shows about the counters; nil unless this server is catching up.
+    package func compare(_ agreement: ScopeAgreement?, of session: SyncSession) throws
+        -> CounterComparison?
+    {
+        guard let agreement, directory.isCatchingUp else { return nil }
+        func equal(among scopes: Set<Scope>) throws -> Set<Scope> {
+            try store.consult { index in
+                try scopes.filter { try agreement.isEqual($0, in: index) == true }
+            }
+        }
+        // The policies are compared before they are read, so that none can arrive unnoticed.
+        let basis: Set<Scope> = Set([NamespacePolicy.scope, scope].filter(session.mayShare))
+        let equalBasis: Set<Scope> = try equal(among: basis)
+        var sites: Set<String> = (session.sites ?? []).union([store.appSite])
+        if session.sites == nil {
+            for case .site(let site) in try store.scopes().map(\.audience) { sites.insert(site) }
+        }
+        let counters: Set<Scope> = Set(try sites.flatMap(counterScopes).filter(session.mayShare))
+        return CounterComparison(
+            counters: counters, basis: basis, equal: equalBasis.union(try equal(among: counters)))
     }
+
+    /// Lets this server use its rights without a peer's confirmation; nil stands for all scopes.
+    package func confirm(_ scopes: Set<Scope>?) { publish(.confirmed(scopes)) }
+
+    // MARK: Handovers
 
     package func progress(of nodes: Set<NodeID>) throws -> ShareCustody.Progress {
         let scopes: [Scope] = try counterScopes(of: store.site)

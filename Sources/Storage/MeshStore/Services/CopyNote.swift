@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshTrust
+internal import Synchronization
+
+/// Stores the `CopyIdentity` of a database that lacks no sales, so that a restart need not wait.
+package struct CopyNote {
+    private static let name: [UInt8] = Array("confirmed".utf8)
+
+    private let store: Store
+
+    package init(_ store: Store) { self.store = store }
+
+    private var identity: CopyIdentity {
+        CopyIdentity(
+            copyID: store.present.withLock { $0.copyID },
+            certificate: store.identity.certificate.encoded,
+            isRefilling: store.accessScopes.isNewOrRestored)
+    }
+
+    /// What the note has to say now.
+    package var current: [UInt8] {
+        store.rights.directory.isCatchingUp ? CopyIdentity.unconfirmed : identity.encoded
+    }
+
+    /// Call this before the first write, which removes the evidence of a rollback.
+    package func mayLackSales(stored: [UInt8]?) -> Bool {
+        store.present.withLock { $0.wasRolledBack } || !identity.continues(stored)
+            || (stored == nil && store.recovery.withLock { $0 }?.awaitsRefill == true)
+    }
+
+    package func read() throws -> [UInt8]? {
+        try store.notes.all(.copy, named: [Self.name]).first?.value
+    }
+
+    package func write(_ value: [UInt8]) throws {
+        try store.notes.keep(.copy, Self.name, value: value)
+    }
+}

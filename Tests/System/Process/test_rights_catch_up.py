@@ -1,0 +1,76 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A server that may lack sales uses no counter rights until a peer or an operator lets it."""
+
+import shutil
+import signal
+import uuid
+
+from harness import eventually
+
+
+def change(server, amount, wait="0ms"):
+    headers = {"Idempotency-Key": uuid.uuid4().hex}
+    return server.http("POST", f"/v1/records/stock/soup/increment?wait={wait}", {"by": amount, "floor": 0}, headers)
+
+
+def put_back(server, copy):
+    shutil.rmtree(server.data)
+    shutil.copytree(copy, server.data)
+
+
+def take_copy(server):
+    server.stop()
+    return shutil.copytree(server.data, server.sandbox.path / "copy", ignore=shutil.ignore_patterns("*.sock"))
+
+
+def test_a_copied_directory_waits_for_the_centre_or_an_operator(mesh):
+    centre = mesh.join("centre")
+    shop = mesh.join("a", "s1")
+    centre.start()
+    mesh.namespace(centre, "stock", "counter", "site", "site")
+    shop.start("--mesh-seeds", centre.address)
+    shop.wait_until_caught_up()
+    assert change(shop, 3).status == 200
+    copy = take_copy(shop)
+    centre.stop()
+    shop.start()
+    assert change(shop, -3).status == 200, "a plain restart needs no peer"
+    centre.start()
+    eventually(lambda: centre.http("GET", "/v1/records/stock/soup?site=s1").json() == {"value": 0}, "the sale")
+    centre.stop()
+    shop.stop()
+
+    put_back(shop, copy)
+    shop.start()
+    shop.stop(signal.SIGKILL)
+    shop.start()
+    for amount in (-1, -4):
+        refusal = change(shop, amount)
+        assert (refusal.status, b"catching up" in refusal.body) == (503, True)
+    assert "meshctl rights resume" in shop.ctl("rights", "status").stderr
+    centre.start()
+    eventually(lambda: "catching_up" not in shop.admin("GET", "/v1/rights").json(), "the catch-up")
+    assert change(shop, -1).status == 409
+    centre.stop()
+    shop.stop()
+
+    put_back(shop, copy)
+    shop.start()
+    assert shop.ctl("rights", "resume", check=False).returncode != 0
+    assert change(shop, -1).status == 503
+    for _ in range(2):
+        shop.ctl("rights", "resume", "--confirm=a")
+    assert change(shop, -1).status == 200
+    shop.stop()
+    shop.start()
+    assert change(shop, -1).status == 200
+
+
+def test_the_only_server_of_a_mesh_waits_for_nobody(mesh):
+    centre = mesh.join("centre")
+    centre.start("--mesh-seeds", centre.address)
+    mesh.namespace(centre, "stock", "counter")
+    assert [change(centre, amount, "20s").status for amount in (2, -1)] == [200, 200]
+    put_back(centre, take_copy(centre))
+    centre.start()
+    assert [change(centre, -1).status for _ in range(2)] == [200, 409]
