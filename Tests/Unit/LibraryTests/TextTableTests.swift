@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshClient
 import Testing
 
 @testable import MeshCLI
@@ -50,6 +51,17 @@ import Testing
         #expect(
             complete.joined().filter { "x語".contains($0) }
                 == rows.joined().joined().filter { $0 != " " })
+    }
+
+    @Test func `states a shared remedy once`() {
+        let issues: [IssueView] = [("s/a", "fix s/a"), ("s/b", "wait"), ("s/c", "fix s/c")].map {
+            IssueView(code: "c", subject: $0, parameters: [:], message: "\($0) fails", advice: $1)
+        }
+        let list = ProblemList(issues.map(\.line) + ["plain"], issues: issues)
+        #expect(
+            list.lines(on: terminal(80)) == [
+                "! s/a fails", "! s/c fails", "  → fix SERVER", "! s/b fails → wait", "! plain",
+            ])
     }
 
     @Test func `is followed by commands that can be pasted`() {

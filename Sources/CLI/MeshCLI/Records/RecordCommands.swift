@@ -113,14 +113,13 @@ struct List: AsyncParsableCommand {
         case .name: for row in rows { Console.line(row.key) }
         case .table, .wide:
             let width = output.output == .wide ? 1000 : 60
-            let lines = rows.map { row in
-                [
+            let lines: [[String]] = rows.map { row in
+                let value: String = (row.text ?? "(\(row.body.count) bytes)")
+                    .replacing(/\n/.matchingSemantics(.unicodeScalar), with: " ")
+                let ellipsis: String = value.count > width && Console.isTerminal ? "…" : ""
+                return [
                     row.key, row.twin == true ? "\(row.siblings) twin" : "\(row.siblings)",
-                    row.contentType,
-                    (row.text ?? "(\(row.body.count) bytes)").replacing(
-                        /\n/.matchingSemantics(.unicodeScalar), with: " "
-                    )
-                    .prefix(width).description,
+                    row.contentType, value.prefix(width) + ellipsis,
                 ]
             }
             output.table(

@@ -3,32 +3,48 @@
 import MeshClient
 import MeshCore
 
-/// The problems below a table, each with its remedy.
+/// The problems below a table. Those that share a remedy are listed together, above it.
 struct ProblemList {
-    private let problems: [(message: String, advice: String?)]
+    private var groups: [(messages: [String], advice: String?)] = []
 
     /// - Parameter issues: the structured form of those lines that have one. Old servers send none.
     init(_ lines: [String], issues: [IssueView]) {
         let byLine: [String: [IssueView]] = Dictionary(grouping: issues, by: \.line)
-        problems = lines.map { line in
-            let issue: IssueView? = byLine[line]?.first
-            return ((issue?.message ?? line).visible, issue?.advice?.visible)
+        var groupByRemedy: [String: Int] = [:]
+        for line in lines {
+            guard let issue = byLine[line]?.first, let advice = issue.advice?.visible else {
+                groups.append(([line.visible], nil))
+                continue
+            }
+            let remedy: String = advice.split(separator: " ")
+                .map { $0 == issue.subject ? "SERVER" : $0 }.joined(separator: " ")
+            if let index = groupByRemedy[remedy] {
+                groups[index].messages.append(issue.message.visible)
+                if groups[index].advice != advice { groups[index].advice = remedy }
+            } else {
+                groupByRemedy[remedy] = groups.count
+                groups.append(([issue.message.visible], advice))
+            }
         }
     }
 
     func lines(on terminal: Terminal) -> [String] {
         let mark: String = terminal.styled("!", .warning)
-        return problems.flatMap { message, advice -> [String] in
-            let text: [String] = Self.wrap(message, advice: advice, to: terminal.width - 2)
-            return text.enumerated().map { "\($0 == 0 ? mark : " ") \($1)" }
+        var lines: [String] = []
+        for (messages, advice) in groups {
+            for message in messages {
+                lines += message.wrapped(to: terminal.width - 2).enumerated()
+                    .map { "\($0 == 0 ? mark : " ") \($1)" }
+            }
+            guard let advice else { continue }
+            if messages.count == 1, "! \(messages[0]) → \(advice)".displayWidth <= terminal.width {
+                lines[lines.count - 1] += " → \(advice)"
+            } else {
+                lines += Self.wrap(advice: advice, to: terminal.width - 4).enumerated()
+                    .map { "  \($0 == 0 ? "→" : " ") \($1)" }
+            }
         }
-    }
-
-    private static func wrap(_ message: String, advice: String?, to width: Int) -> [String] {
-        guard let advice else { return message.wrapped(to: width) }
-        let line: String = "\(message) (\(advice))"
-        if line.displayWidth <= width { return [line] }
-        return message.wrapped(to: width) + wrap(advice: advice, to: width)
+        return lines
     }
 
     /// Keeps a final command fit for pasting: it gets its own lines, joined by backslashes.

@@ -82,6 +82,7 @@ struct TextTable {
             }
             shown[index].width = limit
         }
+        hidden.removeAll(where: blank.map(\.title).contains)
         let omitted: [String] =
             (narrowed.isEmpty ? [] : ["the full text"])
             + (hidden.isEmpty ? [] : [Console.count(hidden.count, "more column")])

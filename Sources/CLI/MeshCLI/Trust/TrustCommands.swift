@@ -199,7 +199,7 @@ struct Revoke: AsyncParsableCommand {
                 "! writes of \(name) that have not reached this server are discarded everywhere, even if they were acknowledged; if \(site) is offline, revoke at one of its other servers"
             )
             warn(
-                "! that destroys records and files, and undoes changes to counters; if \(name) is dead and not stolen, do not revoke it, but run: meshctl replace \(site)/\(name) --out \(name).ticket"
+                "! that destroys records and files, and undoes changes to counters; if \(name) is dead and not stolen, do not revoke it, but run: meshctl replace \(site)/\(name) --out new.ticket"
             )
         }
         for neighbour in plan.absent {
