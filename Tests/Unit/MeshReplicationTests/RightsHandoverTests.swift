@@ -122,6 +122,10 @@ import Testing
         #expect(spendable(at: a, heir) == 1)
         heir.apply(.released([b]))
         #expect(spendable(at: a, heir) == 11)
+        #expect(RightsHandover(heir, peers: [c: Peer()], stoppingFor: nil).moves.isEmpty)
+        heir.apply(.awaitingLastSales(true))
+        #expect(RightsHandover(heir, peers: [:], stoppingFor: nil).moves.isEmpty)
+        heir.apply(.awaitingLastSales(false))
         let moves: [ShareMove] = RightsHandover(heir, peers: [:], stoppingFor: nil).moves
         heir.apply(.custody(ShareCustody.latest(of: [share] + moves.map(\.next))))
         #expect(spendable(at: a, heir) == 111)

@@ -44,7 +44,8 @@ package struct RightsHandover: Sendable {
         if directory.isStarting || directory.released.contains(own) { return [] }
         return directory.shares.compactMap { share in
             guard share.holder == own else {
-                guard !share.isWithOwner, isLost(share.holder), directory.heir?.node == own
+                guard !share.isWithOwner, isLost(share.holder), directory.heir?.node == own,
+                    hasPeersSales
                 else { return nil }
                 return move(share, to: own, step: Self.takeoverStep)
             }
@@ -109,7 +110,12 @@ package struct RightsHandover: Sendable {
             return giver.isCaughtUp ? acceptance : nil
         }
         if !isLost(share.giver) { acceptance.condition = .caughtUpExactly }
-        return peers.values.allSatisfy(\.isCaughtUp) ? acceptance : nil
+        return hasPeersSales ? acceptance : nil
+    }
+
+    /// What an absent holder sold can only come from the other servers.
+    private var hasPeersSales: Bool {
+        !directory.isAwaitingLastSales && peers.values.allSatisfy(\.isCaughtUp)
     }
 
     private func isLost(_ node: NodeID) -> Bool {
