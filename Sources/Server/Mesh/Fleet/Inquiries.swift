@@ -10,6 +10,8 @@ internal import MeshTrust
 struct Inquiries {
     /// The most requests that `pending` reads. Answered ones count: each sender keeps its key.
     private static let readMax: Int = 256
+    /// An older release is ignored. The limit exceeds the clock error that goes uncorrected.
+    private static let releaseAgeMaxMilliseconds: UInt64 = 300_000
 
     private let store: Store
 
@@ -55,6 +57,9 @@ struct Inquiries {
                 try Inquiry.key(to: own, by: asker) == version.record.key,
                 try store.certificates.all(of: asker).contains(where: Self.maySend)
             else { return nil }
+            let now: UInt64 = store.milliseconds
+            let age: UInt64 = now - min(now, version.record.stamp.milliseconds)
+            if inquiry.topic == .releaseRights, age > Self.releaseAgeMaxMilliseconds { return nil }
             // A neighbour could write to that key, and so suppress the response.
             let last = try store.get(Inquiry.Answer.key(of: own, to: asker), in: scope)?.versions
                 .first { $0.dot.author.node == own }

@@ -83,7 +83,7 @@ package struct RemoteInquiries: Sendable {
             try await Task.sleep(for: Self.pollInterval)
         }
         if inquiry.topic == .releaseRights {
-            // This supersedes the request, which could otherwise take effect days later.
+            // This supersedes the request, which could otherwise take effect minutes later.
             let harmless = Inquiry(number: inquiry.number, .rights, subject: "")
             try await Inquiries(store: store).send(harmless, to: target)
         }

@@ -57,6 +57,10 @@ struct PartitionRouter: Sendable {
         case .partial: return .later { try await partial(call, route) }
         case .checkedByHandler: return .later { try await forwarding.local(omitting(call)) }
         case .scope: return forward(call, toOwnerOf: Self.site(inScope: call.name))
+        case .inquiryOrNeighbour:
+            // The handler reports a malformed name.
+            guard (try? Call.subject(call.last))?.contains("/") == true else { return nil }
+            return .later { try await toServer(call, .inquiry) }
         case .server, .inquiry, .diagnosis:
             return .later { try await toServer(call, route.placement) }
         case .revocation: return .later { try await revoke(call) }

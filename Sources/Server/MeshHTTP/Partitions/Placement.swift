@@ -27,6 +27,8 @@ enum Placement: Sendable {
     /// The owner of the server that the path names, even of a central one, because an inquiry is a
     /// record of that server's site.
     case inquiry
+    /// Like `inquiry` for `SITE/NAME`. Any other name means a neighbour of this server.
+    case inquiryOrNeighbour
     /// Like `server`, but the path may also name a namespace or an address.
     case diagnosis
     /// The owner of the server that the revocation in the body names.

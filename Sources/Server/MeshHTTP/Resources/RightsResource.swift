@@ -48,7 +48,7 @@ extension RightsResource {
         Route(
             .POST, "/v1/rights-releases/\(rest: .server)",
             summary: "Release the counter rights of a server that is switched off.",
-            permission: .operatorGrant(.write), placement: .inquiry,
+            permission: .operatorGrant(.write), placement: .inquiryOrNeighbour,
             responses: [.json(200, "The rights are released.", schema: siteSchema)],
             handler: .task { try await $0.rights.release($1) }),
         Route(
