@@ -17,9 +17,13 @@ struct PeerRules: Sendable {
     private let shared: SharedEvidence
     /// Servers whose last dial found no common protocol version.
     private let incompatible: Set<NodeID>
+    private let sitesWithStrandedStock: Set<String>
 
     init(facts: HealthFacts, shared: SharedEvidence) {
         (self.facts, self.shared) = (facts, shared)
+        sitesWithStrandedStock = Set(
+            ([facts.own] + facts.peers).lazy.map(\.standing)
+                .filter { $0.state == .alive && $0.troubles.contains(.stockStranded) }.map(\.site))
         incompatible = Set(
             facts.addresses.filter { $0.lastFailure?.cause == .noCommonVersion }.compactMap(\.node))
     }
@@ -47,7 +51,7 @@ struct PeerRules: Sendable {
             issues.append(HealthIssue(.versionIncompatible, server.name))
         }
         issues += locks
-        if locks.isEmpty, let absence = Self.absence(of: standing) { issues.append(absence) }
+        if locks.isEmpty, let absence = absence(of: standing) { issues.append(absence) }
         if standing.state == .alive, let issue = shared.blockage(of: server) {
             issues.append(issue)
         }
@@ -131,16 +135,18 @@ struct PeerRules: Sendable {
         return standing.lack == nil ? HealthIssue(.syncPending, server.name) : nil
     }
 
-    private static func absence(of server: ServerStanding) -> HealthIssue? {
+    private func absence(of server: ServerStanding) -> HealthIssue? {
         switch server.state {
         case .suspect: return HealthIssue(.suspect, server.fullName)
         case .away:
             let last = server.report?.troubles.filter { $0 != .linkBlocked }.map(\.name) ?? []
+            let isStranded: Bool = sitesWithStrandedStock.contains(server.site)
             return HealthIssue(
                 .away, server.fullName,
                 with: [
                     .seconds: server.inStateFor.map { .seconds($0) },
                     .reason: last.isEmpty ? nil : .text(last.joined(separator: ", ")),
+                    .cause: isStranded ? .text(HealthIssue.Code.stockStranded.rawValue) : nil,
                 ])
         case .alive, .left, .revoked: return nil
         }

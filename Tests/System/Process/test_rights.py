@@ -255,6 +255,7 @@ class Releasing(RightsTestCase):
         self.assertIn("no site", rights("status --site=nowhere").stderr)
         self.kill(b, [a])
         eventually(is_reported, "the health issue")
+        eventually(lambda: "stock is stranded" in self.centre.ctl("why", "stock", check=False).stdout, "the diagnosis")
         self.assertRegex(rights("status --site=s1").stdout, r"s1/b +no +no +1")
         self.assertEqual(self.centre.admin("POST", "/v1/ask/s1/a?question=releaseRights&subject=b").status, 400)
         self.assertIn("to s1/a", rights("release s1/b --confirm=b").stdout)

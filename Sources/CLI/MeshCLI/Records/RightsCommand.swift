@@ -60,6 +60,11 @@ struct RightsCommand: AsyncParsableCommand {
             for server in view.servers {
                 if let holder = server.holder {
                     Console.complain("\(server.server) has handed its rights to \(holder)")
+                    if server.reachable {
+                        Console.complain(
+                            "warning: \(server.server) sells nothing with a floor until \(holder) returns them. It may lack that server's latest sales, which a release would let it sell again"
+                        )
+                    }
                 }
                 if server.stranded > 0 {
                     Console.complain(
@@ -144,7 +149,8 @@ struct RightsCommand: AsyncParsableCommand {
         private static let condition: String = """
             This is safe only if the server is switched off, its sales had reached the other \
             servers, and it next starts on the same network as they. Otherwise stock can be sold \
-            twice. A server that is merely disconnected keeps selling.
+            twice. A server that is merely disconnected keeps selling, and one that \
+            ran alone has sales that the others can get only from the centre.
             """
 
         static let configuration = CommandConfiguration(

@@ -38,12 +38,13 @@ struct HealthText {
         case .seedSilent: "\(subject) cannot reach its seed\(text(.address, " "))\(reason)"
         case .away:
             "\(subject) \(unreachable)" + text(.reason, "; it last reported ")
+                + (issue.text(.cause) == nil ? "" : "; stock is stranded at its site")
         case .suspect: "\(subject) has stopped responding"
         case .silent: "\(subject) is up but has sent no health report\(age(" for "))"
         case .linkBlocked:
             "\(subject) answers UDP, but\(text(.servers, " ")) cannot connect to its TCP port\(port)"
         case .stockStranded:
-            "\(subject) cannot sell some stock with a floor: its holder is unreachable or catching up"
+            "\(subject) cannot sell some stock with a floor: its holder is unreachable, failing or catching up"
         case .siteVacant: "\(subject) was revoked, so its site has no server"
         case .contentBehind:
             "\(subject) is behind with\(release) and serves \(issue.text(.active) ?? "nothing")\(reason)"

@@ -5,7 +5,7 @@ internal import MeshReplication
 internal import MeshStore
 
 /// Finds out whether this server has to report stranded stock. Only the oldest running server of a
-/// site does, so that the site has one issue. A server that takes long to catch up reports its own.
+/// site does, so that the site has one issue. A server that waits long for its share reports that.
 struct StrandedStockScan: Sendable {
     private static let interval: Duration = .seconds(60)
     /// Rights are spread evenly, so the first counters usually settle it.
@@ -14,7 +14,7 @@ struct StrandedStockScan: Sendable {
     private(set) var isStranded: Bool = false
     private var blockers: [UInt64: UInt64] = [:]
     private var next: Instant = Instant(nanoseconds: 0)
-    private var startedAt: Instant?
+    private var waitingSince: Instant?
 
     /// Blocks on the disk.
     mutating func step(in store: Store, now: Instant) throws {
@@ -22,8 +22,8 @@ struct StrandedStockScan: Sendable {
         let reporter: NodeID? = directory.members.first { !$0.isUnreachable }?.node
         var current: [UInt64: UInt64] =
             reporter == store.author.node && !directory.isStarting ? directory.blockers : [:]
-        startedAt = startedAt ?? now
-        if directory.isCatchingUp, now.since(startedAt ?? now) >= Self.interval {
+        waitingSince = directory.isCatchingUp || directory.isSuspended ? waitingSince ?? now : nil
+        if let waitingSince, now.since(waitingSince) >= Self.interval {
             let own: UInt64 = CounterCell.Transfer.name(of: store.author.node)
             current[own] = own
         }

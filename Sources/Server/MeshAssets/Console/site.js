@@ -63,7 +63,7 @@ const releaseRights = (server) =>
           "ul",
           null,
           h("li", null, "It is switched off. Pull its power plug: a server that is only disconnected keeps selling."),
-          h("li", null, "Its last sales had reached the other servers."),
+          h("li", null, "Its last sales had reached the other servers. If it ran alone, they must be online."),
           h("li", null, "When it is next switched on, it is connected to the other servers, and they are running."),
         ),
       ],
@@ -80,7 +80,8 @@ const releaseRights = (server) =>
 export function rightsCard({ servers, heir, complete }) {
   const rows = servers
     .filter((one) => one.stranded > 0 || one.released || one.holder || (!complete && !one.reachable))
-    .map(({ server, stranded, released, holder }) => {
+    .map(({ server, stranded, released, holder, reachable }) => {
+      if (holder && reachable) return [server, `Waiting for its share from ${holder}`, `Check that ${holder} works.`];
       if (holder && stranded === 0) return [server, `Handed over to ${holder}`, "None needed"];
       if (released) return [server, `Released to ${heir ?? "the site"} until it returns`, "None needed"];
       return [
