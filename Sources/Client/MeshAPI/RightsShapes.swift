@@ -57,11 +57,6 @@ public struct SiteRightsView: Codable, Hashable, Sendable {
     /// The responding server, while it uses no rights because its database may lack sales.
     public let catchingUp: String?
 
-    private enum CodingKeys: String, CodingKey {
-        case servers, heir, complete
-        case catchingUp = "catching_up"
-    }
-
     package init(servers: [Server], heir: String?, complete: Bool, catchingUp: String?) {
         self.catchingUp = catchingUp
         (self.servers, self.heir, self.complete) = (servers, heir, complete)
