@@ -14,10 +14,13 @@ internal import MeshTrust
 struct CounterCatchUp {
     /// How long a gateway that starts waits for the centre before it relies on its neighbours.
     private static let uplinkTimeout: Duration = .seconds(3)
-    /// Further rounds are requested only on a link this young, since the wait can last for days.
+    /// Further rounds are requested only this long after the first, since the wait can last for days.
     private static let urgentPeriod: Duration = .seconds(60)
 
     private var startedAt: Instant?
+    /// Whether the centre may still be sending what this server missed while it was off.
+    private var isUplinkPending: Bool = true
+    private var firstRoundEnds: [LinkID: Instant] = [:]
     private var comparisons: [LinkID: CounterComparison] = [:]
     /// The links of the neighbours that are catching up.
     private var behind: Set<LinkID> = []
@@ -32,6 +35,7 @@ struct CounterCatchUp {
 
     mutating func remove(_ id: LinkID) {
         comparisons[id] = nil
+        firstRoundEnds[id] = nil
         behind.remove(id)
         notified.remove(id)
     }
@@ -40,6 +44,9 @@ struct CounterCatchUp {
         guard link.isSameSite, !link.isCentral else { return out.count(.rightsRefused) }
         comparisons[link.id] = nil
         if isCatchingUp { behind.insert(link.id) } else { behind.remove(link.id) }
+        if isCatchingUp, isUplinkPending, notified.insert(link.id).inserted {
+            out.send(.catchingUp(true), to: link.id)
+        }
     }
 
     mutating func note(_ comparison: CounterComparison, on id: LinkID) {
@@ -66,14 +73,25 @@ struct CounterCatchUp {
             }
         }
         if holders.directory.isCatchingUp { return }
+        if isUplinkPending, !directory.isCatchingUp {
+            let isInSync: Bool = routes.links.unordered.allSatisfy {
+                !$0.isCentral || RightsHolders.isInSync($0, replicator: replicator, now: now)
+            }
+            guard isInSync, !awaitsUplink(routes, now: now) else { return }
+        }
+        isUplinkPending = false
         for link in notified.sorted() { out.send(.catchingUp(false), to: link) }
         notified = []
         comparisons = [:]
     }
 
-    private func requestRounds(on links: [Link], _ replicator: inout Replicator, now: Instant) {
+    private mutating func requestRounds(
+        on links: [Link], _ replicator: inout Replicator, now: Instant
+    ) {
         for link in links where replicator.isSettled(link.id) {
-            let isUrgent: Bool = now.since(link.since) < Self.urgentPeriod
+            let since: Instant = firstRoundEnds[link.id] ?? now
+            firstRoundEnds[link.id] = since
+            let isUrgent: Bool = now.since(since) < Self.urgentPeriod
             if comparisons[link.id].map({ !$0.confirmsAll && isUrgent }) ?? true {
                 replicator.requestRound(link.id)
             }
