@@ -77,7 +77,7 @@ const releaseRights = (server) =>
  * Lists the servers whose counter rights are stranded, released or handed over, if there are any.
  * @param {SiteRights} rights
  */
-export function rightsCard({ servers, heir, complete }) {
+export function rightsCard({ servers, heir, complete, catching_up: waiting }) {
   const rows = servers
     .filter((one) => one.stranded > 0 || one.released || one.holder || (!complete && !one.reachable))
     .map(({ server, stranded, released, holder, reachable }) => {
@@ -92,6 +92,10 @@ export function rightsCard({ servers, heir, complete }) {
           : "Switch it on. If it is broken, ask support to release its stock.",
       ];
     });
+  if (waiting) {
+    const advice = "Wait. If the shop stays offline, ask support to run: meshctl rights resume";
+    rows.push([waiting, "Cannot sell limited stock until it has caught up", advice]);
+  }
   return rows.length > 0 && card("Stock of unreachable servers", table(["Server", "State", "Action"], rows));
 }
 

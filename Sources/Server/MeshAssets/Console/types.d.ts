@@ -204,5 +204,6 @@ interface Version {
 interface SiteRights {
   servers: { server: string; reachable: boolean; released: boolean; stranded: number; holder?: string }[];
   heir?: string;
+  catching_up?: string;
   complete: boolean;
 }

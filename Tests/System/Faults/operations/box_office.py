@@ -46,6 +46,8 @@ class BoxOffice:
 
     def close(self) -> None:
         """In a shop whose servers all run, each must be able to sell."""
+        if self._offered and not any(self._sold.values()):
+            raise Failure(Violation("unavailable", "no till has sold a seat"))
         model = self._fleet.model
         for disk in model.online:
             if disk.site in SHOPS and all(other.online for other in model.members(disk.site)):
