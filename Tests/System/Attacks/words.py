@@ -2,6 +2,7 @@
 """What a server, or whoever wrote a record, has an operator's terminal and memory do."""
 import os
 import pty
+import re
 import subprocess
 
 from .bed import BIN, expect, until
@@ -14,8 +15,7 @@ POISON = "\x1b[2J\x1b]0;owned\x07\u202etxt\u200b\x9b31m"
 def at_terminal(*words):
     """Runs meshctl with a terminal as its output: the code, and all that reached it."""
     master, slave = pty.openpty()
-    process = subprocess.Popen([BIN / "meshctl", *map(str, words)], stdout=slave, stderr=slave, stdin=slave,
-                               env={**os.environ, "NO_COLOR": "1"})
+    process = subprocess.Popen([BIN / "meshctl", *map(str, words)], stdout=slave, stderr=slave, stdin=slave)
     os.close(slave)
     seen = b""
     while True:
@@ -31,6 +31,8 @@ def at_terminal(*words):
 
 
 def is_clean(text):
+    # These are the styles of meshctl itself. POISON has none of them.
+    text = re.sub(r"\x1b\[(0|1|2|31|32|33)m", "", text)
     return not any(ord(c) < 32 and c not in "\r\n" or 0x7f <= ord(c) < 0xa0 or c in "\u202e\u200b" for c in text)
 
 

@@ -113,8 +113,7 @@ struct Approve: AsyncParsableCommand {
                     line.sameTicket > 0 ? "copied" : "-",
                 ]
             }
-            output.table(
-                ["SERVER", "ROLE", "CALLS FROM", "LAST", "TICKET"], rows)
+            output.table(["SERVER", "ROLE", "CALLS FROM", "LAST", "TICKET"], rows)
         }
     }
 }

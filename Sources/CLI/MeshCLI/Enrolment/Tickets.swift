@@ -87,8 +87,7 @@ struct TicketCommand: AsyncParsableCommand {
                         tickets.state(of: one).text,
                     ]
                 }
-                output.table(
-                    ["TICKET", "SERVER", "MADE", "STATE"], rows)
+                output.table(["TICKET", "SERVER", "MADE", "STATE"], rows)
             }
         }
     }

@@ -45,7 +45,8 @@ struct Why: AsyncParsableCommand {
         case .json, .ndjson: try Console.json(view)
         case .name: Console.line(view.code.rawValue)
         case .table, .wide:
-            let verdict: String = Console.isTerminal && view.isFine ? "In sync" : view.code.rawValue
+            let verdict: String =
+                Console.isTerminal && view.code == .inStep ? "In sync" : view.code.rawValue
             Console.paragraph("\(verdict): \(view.detail)")
             for address in view.addresses {
                 let end = address.error.map { "failed \(address.failures) times: \($0)" }

@@ -112,7 +112,7 @@ struct Check: AsyncParsableCommand {
         commandName: "check", abstract: "Print a one-line health check for Nagios, Icinga or cron.",
         discussion: """
             Exits with 0 (OK), 1 (WARNING), 2 (CRITICAL) or 3 (UNKNOWN). A server that is not ready \
-            and a site that is offline are critical. In a pipe, performance data follows the | character.
+            and a site that is offline are critical. Performance data follows the | character.
 
             Examples:
               meshctl check
@@ -137,7 +137,7 @@ struct Check: AsyncParsableCommand {
             guard let failure = Failure(of: error) else { throw error }
             (verdict, text) = (failure.code == 69 ? .critical : .unknown, failure.message)
         }
-        Console.paragraph("\("\(verdict)".uppercased()) - \(text)")
+        Console.line("\("\(verdict)".uppercased()) - \(text)")
         throw ExitCode(verdict.rawValue)
     }
 
@@ -152,20 +152,16 @@ struct Check: AsyncParsableCommand {
             // The client truncates a long reason, which the status may have in full.
             let reason: String = status.trouble.first { $0.hasPrefix(excerpt) } ?? excerpt
             return (
-                .critical, "\(status.site)/\(status.node): \(reason)\(performanceData(figures))"
+                .critical, "\(status.site)/\(status.node): \(reason) | \(figures)"
             )
         }
         guard let first = status.trouble.first else {
-            return (.ok, "\(status.site)/\(status.node) is healthy\(performanceData(figures))")
+            return (.ok, "\(status.site)/\(status.node) is healthy | \(figures)")
         }
         let more = status.trouble.count > 1 ? " (and \(status.trouble.count - 1) more)" : ""
         let name = "\(status.site)/\(status.node)"
         let prefix = first.hasPrefix(name + " ") ? "" : name + ": "
-        return (.warning, "\(prefix)\(first)\(more)\(performanceData(figures))")
-    }
-
-    private func performanceData(_ figures: String) -> String {
-        Console.isTerminal ? "" : " | \(figures)"
+        return (.warning, "\(prefix)\(first)\(more) | \(figures)")
     }
 
     private func wholeSeconds(_ seconds: Double?) -> Int {
@@ -180,14 +176,14 @@ struct Check: AsyncParsableCommand {
         let figures = "sites=\(sites.count) ill=\(ill.count) dark=\(dark)"
         if let gaps = view.missing {
             let reasons = gaps.map(\.message).joined(separator: "; ")
-            return (.critical, "some sites were not checked: \(reasons)\(performanceData(figures))")
+            return (.critical, "some sites were not checked: \(reasons) | \(figures)")
         }
         if ill.isEmpty {
-            return (.ok, "\(Console.healthy(sites: sites.count))\(performanceData(figures))")
+            return (.ok, "\(Console.healthy(sites: sites.count)) | \(figures)")
         }
         let named = ill.prefix(5).map(\.summary).joined(separator: ", ")
         let more = ill.count > 5 ? " and \(ill.count - 5) more" : ""
-        return (dark > 0 ? .critical : .warning, "\(named)\(more)\(performanceData(figures))")
+        return (dark > 0 ? .critical : .warning, "\(named)\(more) | \(figures)")
     }
 }
 

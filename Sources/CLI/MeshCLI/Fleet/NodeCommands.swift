@@ -232,8 +232,7 @@ struct DigestCommand: AsyncParsableCommand {
                         "\(Console.sum(digest.logs.map(\.frontier)))",
                     ]
                 }
-                output.table(
-                    ["SCOPE", "ROOT", "RECORDS", "AUTHORS", "FRONTIER"], rows)
+                output.table(["SCOPE", "ROOT", "RECORDS", "AUTHORS", "FRONTIER"], rows)
             }
             return .success
         }

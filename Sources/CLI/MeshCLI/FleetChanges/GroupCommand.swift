@@ -166,8 +166,7 @@ struct GroupCommand: AsyncParsableCommand {
             case .ndjson: for row in rows { try Console.json(row) }
             case .name: for name in Set(rows.map(\.group)).sorted() { Console.line(name) }
             case .table, .wide:
-                output.table(
-                    ["GROUP", "SITE", "MEMBER", "SOURCE", "STATUS"], rows.map(\.cells))
+                output.table(["GROUP", "SITE", "MEMBER", "SOURCE", "STATUS"], rows.map(\.cells))
                 for row in rows where row.status == GroupRow.partial {
                     Console.complain(
                         "! \(row.site) receives \(row.group) only while its gateway has that group (run: meshctl group add \(row.group) \(row.site))"

@@ -66,8 +66,7 @@ struct IndexCommand: AsyncParsableCommand {
                     one.locale ?? "-",
                 ]
             }
-            output.table(
-                ["NAMESPACE", "FIELDS", "TEXT", "LOCALE"], rows)
+            output.table(["NAMESPACE", "FIELDS", "TEXT", "LOCALE"], rows)
         }
     }
 
@@ -192,8 +191,7 @@ struct QueryCommand: AsyncParsableCommand {
             let cells: [String] = try columns.map { try value[$0]?.line() ?? "-" }
             return [record["key"]?.string ?? "", record["site"]?.string ?? "-"] + cells
         }
-        output.table(
-            ["KEY", "SITE"] + columns.map { $0.uppercased() }, rows)
+        output.table(["KEY", "SITE"] + columns.map { $0.uppercased() }, rows)
         if case .integer(let total) = object["total"], total > records.count {
             Console.line("\(records.count) of \(total)")
         }

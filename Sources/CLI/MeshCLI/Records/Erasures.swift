@@ -60,8 +60,7 @@ struct Erasures: AsyncParsableCommand {
                     $0.prefixes > 0 ? "prefix" : "\($0.keys)", "\($0.confirmed)/\($0.holders)",
                 ]
             }
-            output.table(
-                ["ID", "SCOPE", "TIME", "KEYS", "CONFIRMED"], rows)
+            output.table(["ID", "SCOPE", "TIME", "KEYS", "CONFIRMED"], rows)
         }
         if list.total > list.erasures.count {
             Console.complain("showing \(list.erasures.count) of \(list.total) erasures")

@@ -122,8 +122,7 @@ struct List: AsyncParsableCommand {
                     row.contentType, value.prefix(width) + ellipsis,
                 ]
             }
-            output.table(
-                ["KEY", "SIBLINGS", "TYPE", "VALUE"], lines, optional: ["TYPE"])
+            output.table(["KEY", "SIBLINGS", "TYPE", "VALUE"], lines, optional: ["TYPE"])
         }
     }
 }

@@ -93,8 +93,7 @@ struct SessionCommand: AsyncParsableCommand {
                         session.allow.joined(separator: " "),
                     ]
                 }
-                output.table(
-                    ["SESSION", "EXPIRES", "PAIRED-BY", "ALLOWS"], rows)
+                output.table(["SESSION", "EXPIRES", "PAIRED-BY", "ALLOWS"], rows)
             }
         }
     }

@@ -258,8 +258,7 @@ struct TrustCommand: AsyncParsableCommand {
                         String(one.id.prefix(8)), one.reason.isEmpty ? "-" : one.reason,
                     ]
                 }
-                output.table(
-                    ["NODE", "SITE", "REVOKED", "ID", "REASON"], rows)
+                output.table(["NODE", "SITE", "REVOKED", "ID", "REASON"], rows)
             }
         }
     }

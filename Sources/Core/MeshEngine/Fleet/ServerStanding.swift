@@ -70,7 +70,8 @@ package struct ServerStanding: Sendable {
             state == .away && !wasHeard ? reportAge : since.map { max(.zero, now.since($0)) }
         let isStuck = troubles.contains { $0 == .behind || $0.stopsWrites }
         // The centre's reports do not count the scopes of sites.
-        let isWaiting: Bool = state != .alive || undelivered?.isStalled == true
+        let isWaiting: Bool =
+            state == .alive ? undelivered?.isStalled == true : state == .away || state == .suspect
         let least: UInt64 = isWaiting ? undelivered?.count ?? 0 : 0
         func completed(_ reported: Lack) -> Lack {
             reported.count < least ? Lack(count: least, age: .zero) : reported

@@ -137,7 +137,7 @@ struct HealthText {
             issue.text(.address).map { "run: meshctl why \($0)" }
                 ?? "run: meshctl ask \(subject) discovery"
         case .away:
-            "check its power and network; if it is dead, run: meshctl replace \(subject) --out new.ticket"
+            "check its power and network, as it may only be cut off; if the host is beyond repair, run: meshctl replace \(subject) --out new.ticket"
         case .suspect, .notDialled: "in a few seconds, run: meshctl why \(subject)"
         case .silent: "run: meshctl ask \(subject) status"
         case .linkBlocked: "allow incoming TCP\(port) in the firewall of \(subject)"

@@ -69,7 +69,7 @@ struct WhyService {
         var cause = try diagnosis.ownFault ?? diagnosis.server(facts, sharesRecords: shares(server))
         if cause.code == .behind, cause.subject == facts.name, let link = server.link {
             let rate: UInt64? = link.transferRate.recordsPerSecond(now: survey.fleet.snapshot.at)
-            cause.parameters[.rate] = rate.map { .count($0) }
+            cause.parameters[.rate] = .count(rate ?? 0)
         }
         let tried = survey.fleet.addresses.filter { $0.node == facts.id && !facts.isLinked }
         return WhyView(facts.standing.name, cause, addresses: tried.map { AddressView($0) })

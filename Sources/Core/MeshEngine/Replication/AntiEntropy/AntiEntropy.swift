@@ -182,7 +182,7 @@ struct AntiEntropy {
             if states[id]?.coverage.add(of: outcome.windows) == true { return .inSync }
         } else {
             if !outcome.reply.parts.isEmpty { states[id]?.coverage.restart() }
-            if outcome.theyLack > 0 || outcome.weLack > 0 {
+            if outcome.theyLack > 0 {
                 return .peerLacks(records: outcome.theyLack)
             }
         }
