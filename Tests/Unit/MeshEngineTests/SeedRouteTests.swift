@@ -43,15 +43,16 @@ import Testing
         #expect(wan == .broken ? times.count { $0 < 28 } >= 4 && times.count < 25 : times.isEmpty)
     }
 
-    @Test func `a central server keeps a site until its gateway reaches that site`() {
+    @Test(arguments: [false, true])
+    func `a central server keeps an incoming link until its gateway has one`(dialled: Bool) {
         let gateway = mesh.identity("gateway", site: "hq", central: true)
         let shop: Certificate = mesh.identity("shop").certificate
         var bench = Bench(
             mesh.identity("own", site: "hq", central: true, key: Bench.key).certificate)
         let (near, _) = bench.link(gateway.certificate, dialled: false)
         _ = bench.give(.message(near, presence(gateway, .linked)))
-        let (far, _) = bench.link(shop, dialled: false)
-        #expect(bench.wait(0.2).closed.isEmpty)
+        let (far, _) = bench.link(shop, dialled: dialled)
+        #expect(bench.wait(0.2).closed == (dialled ? [far] : []))
         let vouch = Vouch(
             key: gateway.nodeKey, mesh: Bench.mesh, version: .init(incarnation: 1, counter: 1),
             subject: shop.node, .there)

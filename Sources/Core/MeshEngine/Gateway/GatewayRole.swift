@@ -51,7 +51,7 @@ struct GatewayRole {
             links.own.ticket.isCentral && !membership.isPartitioned && !isDiskFailing
         let gateway: NodeID = membership.gateway
         func isKept(_ link: Link) -> Bool {
-            servesSites && !link.isCentral
+            servesSites && !link.isCentral && link.origin.dialled == nil
                 && membership.member(link.node)?.vouchers.contains(gateway) == false
         }
         for link in links.sorted(where: { !$0.isSameSite && !isKept($0) }) {
