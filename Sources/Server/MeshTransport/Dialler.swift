@@ -28,11 +28,7 @@ package struct LinkProxy: Sendable {
 final class Dialler: Sendable {
     typealias Initializer = @Sendable (any Channel) -> EventLoopFuture<Void>
 
-    /// The TCP segment size beyond the LAN, which limits both directions. Tunnels and mobile
-    /// networks drop large packets without ICMP, and this size fits an IPv4 MTU of 1,000 bytes.
-    private static let routedSegmentSize: Int = 960
-
-    private let history = Mutex(DialHistory())
+    let history = Mutex(DialHistory())
     private let group: any EventLoopGroup
     private let timeout: Duration
 
@@ -58,9 +54,10 @@ final class Dialler: Sendable {
             .connectTimeout(.nanoseconds(limit.nanoseconds))
             .channelOption(.socketOption(.so_keepalive), value: 1)
             .channelInitializer(initializer)
-        if !targets.allSatisfy(Self.isOnLAN) {
+        let isOnLAN: Bool = targets.allSatisfy(Self.isOnLAN)
+        if let size = history.withLock({ $0.segmentSize(for: route.key, isOnLAN: isOnLAN) }) {
             bootstrap = bootstrap.channelOption(
-                .tcpOption(NIOBSDSocket.Option(rawValue: TCP_MAXSEG)), value: Self.routedSegmentSize
+                .tcpOption(NIOBSDSocket.Option(rawValue: TCP_MAXSEG)), value: size
             )
         }
         let attempt =

@@ -38,11 +38,15 @@ final class LinkHandler: ChannelDuplexHandler {
     }
 
     var isProxied = false
+    /// Called with the connection's age and bulk bytes if it times out or is reset. Not called for
+    /// a link that is established without a multiplexer.
+    var onStall: ((Duration, Int) -> Void)?
     /// Called once with the result of a dial's handshake; nil for success. It replaces the callback
     /// `closed` for a connection that was never established.
     var onHandshake: ((DialError?) -> Void)?
     /// Called when this end starts to send a root document of several frames.
     var onSendingRoot: (() -> Void)?
+    private let opened = ContinuousClock.now
     private var machine: LinkMachine
     private let callbacks: LinkCallbacks
     private let limits: LinkConnection.Limits
@@ -109,6 +113,7 @@ final class LinkHandler: ChannelDuplexHandler {
     private func timeOut(_ context: ChannelHandlerContext) {
         reason = "the handshake timed out"
         isLate = true
+        reportStall()
         guard let probe = machine.probe() else { return context.close(promise: nil) }
         write(probe, context)
         expect(within: .seconds(1) + TCPStatus(of: context.channel).roundTrip * 2, context)
@@ -129,6 +134,12 @@ final class LinkHandler: ChannelDuplexHandler {
         } catch {
             fail(error, context)
         }
+    }
+
+    private func reportStall() {
+        guard connection != nil, peer == nil || multiplexer != nil else { return }
+        onStall?(ContinuousClock.now - opened, multiplexer?.bytesDelivered ?? 0)
+        onStall = nil
     }
 
     private func reportProgress(isMidMessage: Bool) {
@@ -245,7 +256,9 @@ final class LinkHandler: ChannelDuplexHandler {
                 fail(error, context)
             }
         case .close: close(context)
-        case .abort: abort(context)
+        case .abort:
+            reportStall()
+            abort(context)
         }
         promise?.succeed()
     }
@@ -358,6 +371,7 @@ final class LinkHandler: ChannelDuplexHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        reportStall()
         reason = "\(error)"
         context.close(promise: nil)
     }

@@ -190,6 +190,11 @@ package final class LinkPort: Sendable {
                 let id = ObjectIdentifier(channel)
                 handler.isProxied = attempt.isProxied
                 handler.onHandshake = { attempt.results.continuation.yield((id, $0)) }
+                handler.onStall = { [dialler] age, bytes in
+                    dialler.history.withLock {
+                        $0.stalled(attempt.route.key, after: age, bytesDelivered: bytes)
+                    }
+                }
             } else {
                 handler.onSendingRoot = {
                     self.state.withLock { $0.slots.beganRootTransfer(on: number) }

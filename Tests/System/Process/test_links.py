@@ -59,11 +59,12 @@ class ProxyTests(unittest.TestCase):
 class FaultyNetworkTests(unittest.TestCase):
     def test_a_commit_arrives_despite_dns_and_mtu_faults(self) -> None:
         shape = ["--kbit=1000", "--rtt=0.04", "--loss=0", "--seconds=120"]
-        command = [sys.executable, "-m", "wan", "mtu-1000", "dns-dead", "dns-slow", *shape]
+        command = [sys.executable, "-m", "wan", "mtu-1000", "mtu-576", "dns-dead", "dns-slow", *shape]
         output = subprocess.check_output(
             command, cwd=TOP / "tools/benchmarks", env=os.environ | {"PYTHONPATH": str(TOP / "tools")}
         )
         cases = json.loads(output)["cases"]
         self.assertEqual(cases[0]["packets_dropped"], 0)
+        self.assertGreater(cases[1]["packets_dropped"], 0)
         for case in cases:
             self.assertIsNotNone(case["arrived_s"], case)

@@ -17,6 +17,17 @@ import Testing
         #expect(history.timeout(for: address, base: .seconds(2)) == .seconds(6))
     }
 
+    @Test func `uses minimal segments only when reduced ones carried nothing`() {
+        var history = DialHistory()
+        #expect(history.segmentSize(for: address, isOnLAN: true) == nil)
+        var routed = DialHistory()
+        #expect(routed.segmentSize(for: address, isOnLAN: false) == 960)
+        for (bytes, size) in [(0, 960), (50_000, 960), (0, 536), (0, 960)] {
+            history.stalled(address, after: .seconds(25), bytesDelivered: bytes)
+            #expect(history.segmentSize(for: address, isOnLAN: true) == size)
+        }
+    }
+
     @Test func `takes turns among the addresses of a name`() {
         var history = DialHistory()
         let targets: [Address] = (1...3).compactMap { Address(host: "10.0.0.\($0)", port: 7374) }

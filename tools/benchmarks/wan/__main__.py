@@ -24,6 +24,7 @@ HOLDFAST: dict[str, Callable[[Holdfast, float], cases.Figures]] = {
     "flapping-bulk": partial(cases.flapping, release=True),
     "mtu-1400": partial(cases.black_hole, mtu=1400),
     "mtu-1000": partial(cases.black_hole, mtu=1000),
+    "mtu-576": partial(cases.black_hole, mtu=576),
     "dns-dead": partial(cases.resolver, delays=[None, 0]),
     "dns-slow": partial(cases.resolver, delays=[4]),
     "idle": cases.idle,
