@@ -221,7 +221,7 @@ package struct Engine {
 
         case .addresses(let node, let list):
             dialler.receive(
-                list, of: node, on: link, links: links, membership: membership, now: now, &out)
+                list, of: node, on: link, links: &links, membership: membership, now: now, &out)
         case .datagramKey(let key): membership.keyed(link.node, sends: key, receives: nil)
         case .rumours(let bytes): try membership.receive(rumours: bytes, from: link.node, now: now)
         case .report(let age, let bytes), .meteredReport(let age, let bytes):

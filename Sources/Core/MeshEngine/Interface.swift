@@ -159,7 +159,7 @@ package struct LinkOrigin: Sendable {
     /// The address that was dialled; nil if the peer dialled.
     package let dialled: Address?
     /// Whether the peer is on a local segment.
-    package let isLocal: Bool
+    package internal(set) var isLocal: Bool
     /// Whether that segment is one on which servers find each other: no tunnel, no loopback.
     package let isHere: Bool
     /// The interface of that segment; nil if the peer is on none.

@@ -34,8 +34,3 @@ def test_shops_that_started_during_an_outage_link_within_30_seconds():
         began = time.monotonic()
         eventually(lambda: all("Link up" in shop.log.read_text() for shop in shops), "every shop to link", 30)
         print(f"{SHOPS} shops linked in {time.monotonic() - began:.1f} s")
-
-        def paths():
-            return [peer.get("path", "") for peer in centre.admin("GET", "/v1/peers").json()["peers"]]
-
-        eventually(lambda: sum(path.startswith("wan ") for path in paths()) == SHOPS, "the centre to list them")

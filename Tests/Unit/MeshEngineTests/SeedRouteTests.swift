@@ -88,6 +88,15 @@ import Testing
         #expect(bench.wait(3).dialled == ["10.0.0.2:7374"])
     }
 
+    @Test(arguments: ["10.0.0.1", "10.0.0.9"])
+    func `a site is on the LAN only if it connects from its own address`(source: String) {
+        var bench = Bench(mesh.identity("own", site: "hq", central: true).certificate)
+        let shop: Certificate = mesh.identity("shop").certificate
+        let (link, _) = bench.link(shop, dialled: false, host: source)
+        _ = bench.give(.message(link, LinkMessage.addresses(shop.node, ["10.0.0.1:7374"]).encoded))
+        #expect(bench.engine.peers.map(\.origin.isLocal) == [source == "10.0.0.1"])
+    }
+
     @Test func `two hundred sites behind one address link within 30 s beside a flood`() {
         var slots = HandshakeSlots(capacity: 64, rootTransfersMax: 0)
         var now = Instant(nanoseconds: 0)

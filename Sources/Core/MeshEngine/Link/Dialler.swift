@@ -227,9 +227,10 @@ struct Dialler {
     }
 
     mutating func receive(
-        _ addresses: [Address], of node: NodeID, on link: Link, links: LinkTable,
+        _ addresses: [Address], of node: NodeID, on link: Link, links: inout LinkTable,
         membership: Membership, now: Instant, _ out: inout Output
     ) {
+        if node == link.node { links.locate(link, at: addresses) }
         for address in exchange.receive(
             addresses, of: node, on: link, links: links, membership: membership, &out)
         {

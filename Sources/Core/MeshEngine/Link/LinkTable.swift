@@ -10,7 +10,7 @@ struct Link {
     let id: LinkID
     /// The certificate has the peer's current groups, which may differ from those in its ticket.
     fileprivate(set) var peer: LinkMachine.Peer
-    let origin: LinkOrigin
+    fileprivate(set) var origin: LinkOrigin
     let since: Instant
     let isSameSite: Bool
     /// Whether clients retry at the peer, which then needs superseded records for their keys.
@@ -120,6 +120,16 @@ struct LinkTable {
     }
 
     mutating func meter(_ link: Link) { links[link.id]?.isMetered = link.isMultiplexed }
+
+    /// A peer that connects from none of its own addresses is behind a load balancer or NAT.
+    mutating func locate(_ link: Link, at addresses: [Address]) {
+        // Loopback and link-local addresses are never announced.
+        guard link.origin.dialled == nil, link.origin.interface != "lo",
+            let host = link.origin.host, !host.contains("%"),
+            !addresses.contains(where: { $0.host == host })
+        else { return }
+        links[link.id]?.origin.isLocal = false
+    }
 
     mutating func setDeparting(_ id: LinkID, _ isDeparting: Bool) {
         links[id]?.isDeparting = isDeparting

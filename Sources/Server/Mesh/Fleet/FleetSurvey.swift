@@ -90,7 +90,8 @@ struct FleetSurvey {
             var interface = DiscoveryFacts.Interface(used.name)
             (interface.sent, interface.error) = (used.sent, used.error)
             interface.silence = snapshot.at.since(max(used.last ?? began, began))
-            interface.linked = snapshot.peers.filter { $0.origin.interface == used.name }
+            interface.linked = snapshot.peers
+                .filter { $0.origin.isLocal && $0.origin.interface == used.name }
                 .map(\.certificate.ticket.node)
             return interface
         }

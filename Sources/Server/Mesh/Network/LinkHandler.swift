@@ -101,8 +101,7 @@ final class LinkHandler: Sendable {
                 partitions.relay.linkUp(connection, peer.certificate)
             }
         }
-        let origin: LinkOrigin = origin(
-            of: connection, isSameSite: peer.certificate.ticket.site == own.ticket.site)
+        let origin: LinkOrigin = origin(of: connection)
         logger.log(
             .linkUp, "Link up",
             metadata: [
@@ -113,11 +112,9 @@ final class LinkHandler: Sendable {
         engine.post(.linkUp(link, peer, origin))
     }
 
-    private func origin(of connection: LinkConnection, isSameSite: Bool) -> LinkOrigin {
+    private func origin(of connection: LinkConnection) -> LinkOrigin {
         let remote: String? = connection.remote.map { HostPort.text($0) }
-        // A connection from another site may have the address of a load balancer on this LAN.
-        let isDirect: Bool = isSameSite || connection.dialled != nil
-        let interface: String? = isDirect ? connection.remote.flatMap(BeaconPort.interface) : nil
+        let interface: String? = connection.remote.flatMap(BeaconPort.interface)
         return LinkOrigin(
             remote: remote ?? connection.dialled?.description ?? "?:0", dialled: connection.dialled,
             isLocal: interface != nil,
