@@ -97,6 +97,18 @@ import Testing
         #expect(bench.engine.peers.map(\.origin.isLocal) == [source == "10.0.0.1"])
     }
 
+    @Test(arguments: [false, true])
+    func `a server repeats its addresses while it misses its neighbours`(hasNeighbour: Bool) {
+        let own: Certificate = mesh.identity("own", key: Bench.key).certificate
+        var bench = Bench(own, seeds: [seed])
+        _ = bench.give(.listening(hosts: ["10.0.0.1"]))
+        if hasNeighbour { _ = bench.give(.known([KnownNode(mesh.identity("b").certificate)])) }
+        _ = bench.link(mesh.identity("c", site: "hq", central: true).certificate, dialled: true)
+        let message = LinkMessage.addresses(own.node, ["10.0.0.1:7374"])
+        let count: Int = bench.wait(15).sent.count { $0.message == message }
+        #expect(count == (hasNeighbour ? 1 : 0))
+    }
+
     @Test func `two hundred sites behind one address link within 30 s beside a flood`() {
         var slots = HandshakeSlots(capacity: 64, rootTransfersMax: 0)
         var now = Instant(nanoseconds: 0)

@@ -10,7 +10,27 @@ internal import MeshTrust
 /// The centre itself sees only the site's NAT. It stores nothing: servers that have not found each
 /// other all link with the centre, and the addresses of the later one reach the earlier one.
 struct AddressExchange {
+    private static let firstPause: Duration = .seconds(10)
+    private static let longestPause: Duration = .seconds(900)
+
     private var own: [Address] = []
+    private var retry: (at: Instant, pause: Duration)?
+
+    /// Announces again while no neighbour is linked, because the centre may have had no route.
+    mutating func repeatIfAlone(
+        links: LinkTable, membership: Membership, now: Instant, _ out: inout Output
+    ) {
+        let ticket: Ticket = links.own.ticket
+        guard !ticket.isCentral, !links.unordered.contains(where: \.isSameSite),
+            membership.byNode.values.contains(where: { $0.site == ticket.site && !$0.isFormer })
+        else { return retry = nil }
+        if let retry {
+            guard retry.at <= now else { return }
+            for link in links.sorted { announce(to: link, as: links.own, &out) }
+        }
+        let pause: Duration = retry.map { min($0.pause * 2, Self.longestPause) } ?? Self.firstPause
+        retry = (now.advanced(by: pause), pause)
+    }
 
     /// Announces this server's addresses if they have changed.
     mutating func update(hosts: [String], port: UInt16, links: LinkTable, _ out: inout Output) {
@@ -44,7 +64,10 @@ struct AddressExchange {
             forward { $0.isCentral ? isFirstHop && $0.isSameSite : $0.site == site }
             return []
         }
-        guard source.isCentral || source.isSameSite else { return [] }
+        // The centre's message can overtake the certificate of a new server.
+        let isNeighbour: Bool =
+            membership.site(of: node).map { $0 == links.own.ticket.site } ?? source.isCentral
+        guard isNeighbour, source.isCentral || source.isSameSite else { return [] }
         // In a large site, only the server's neighbours in the overlay dial it.
         if source.isCentral, membership.isLargeSite { forward { $0.isSameSite && !$0.isCentral } }
         // A container bridge has the same address on every host.

@@ -43,6 +43,7 @@ struct Dialler {
         _ wan: WANPolicy, links: LinkTable, membership: Membership, isRevoked: (NodeID) -> Bool,
         now: Instant, _ out: inout Output
     ) {
+        exchange.repeatIfAlone(links: links, membership: membership, now: now, &out)
         let home: String = own.ticket.site
         let linkedSites: Set<String> = Set(links.unordered.map(\.site))
         let hasFewLinks: Bool = links.unordered.count(where: \.isSameSite) < tuning.linksWanted
@@ -235,6 +236,10 @@ struct Dialler {
             addresses, of: node, on: link, links: links, membership: membership, &out)
         {
             gossiped(node, at: address, now: now, &out)
+            let holder: NodeID? = plan.known.first { $0.address == address }?.node
+            guard holder.flatMap(membership.site) ?? own.ticket.site == own.ticket.site else {
+                continue
+            }
             plan.announced(node, at: address, now: now)
         }
     }
