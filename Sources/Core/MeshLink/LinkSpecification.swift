@@ -91,7 +91,7 @@ extension LinkError: CustomStringConvertible {
         case .closedEarly:
             "the connection was closed without a response: a load balancer has no server behind it, or the server is busy"
         case .turnedAway:
-            "the remote end closed the connection during the handshake: it belongs to another mesh or has a different secret"
+            "the remote end closed the connection during the handshake: it belongs to another mesh, has a different secret or is overloaded"
         case .certificate(let reason): "the peer's certificate was refused: \(reason)"
         case .keyMismatch: "the peer's certificate does not match its link key"
         case .selfConnect: "the address belongs to this server"
