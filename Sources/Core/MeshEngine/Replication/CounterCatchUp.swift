@@ -14,7 +14,7 @@ internal import MeshTrust
 struct CounterCatchUp {
     /// How long a gateway that starts waits for the centre before it relies on its neighbours.
     private static let uplinkTimeout: Duration = .seconds(3)
-    /// Further rounds are requested only this long after the first, since the wait can last for days.
+    /// Further rounds follow the first for only this long, since the wait can last for days.
     private static let urgentPeriod: Duration = .seconds(60)
 
     private var startedAt: Instant?
