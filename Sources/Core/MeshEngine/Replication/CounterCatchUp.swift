@@ -64,11 +64,16 @@ struct CounterCatchUp {
         if directory.isCatchingUp || directory.isAwaitingLastSales {
             let witnesses: [Link] = routes.links.sorted { !behind.contains($0.id) }
             if directory.isCatchingUp { requestRounds(on: witnesses, &replicator, now: now) }
-            guard !directory.isStarting, !awaitsUplink(routes, now: now) else { return }
+            guard !directory.isStarting, !awaitsUplink(routes, now: now), !isGatewayBehind(routes)
+            else { return }
             if let update = confirmation(by: witnesses, of: directory, own: routes.links.own) {
                 holders.publish(update, &out)
             }
-            if directory.isAwaitingLastSales, hasLastSales(routes, replicator, now: now) {
+            if directory.isAwaitingLastSales,
+                witnesses.allSatisfy({
+                    RightsHolders.isInSync($0, replicator: replicator, now: now)
+                })
+            {
                 holders.publish(.awaitingLastSales(false), &out)
             }
         }
@@ -106,14 +111,11 @@ struct CounterCatchUp {
     }
 
     /// A gateway that is catching up has yet to pass on what the centre holds.
-    private func hasLastSales(_ routes: RightsRoutes, _ replicator: Replicator, now: Instant)
-        -> Bool
-    {
-        routes.links.unordered.allSatisfy { link in
-            behind.contains(link.id)
-                ? !routes.membership.claimsUplink(link.node)
-                : RightsHolders.isInSync(link, replicator: replicator, now: now)
-        }
+    private func isGatewayBehind(_ routes: RightsRoutes) -> Bool {
+        !routes.links.unordered.contains(where: \.isCentral)
+            && routes.links.unordered.contains {
+                behind.contains($0.id) && routes.membership.claimsUplink($0.node)
+            }
     }
 
     /// A shop's server needs all witnesses. A central one has too many, and needs one per scope.

@@ -50,7 +50,7 @@ struct WriteNegotiator {
             // In a large site, the owner of a share might never link with its holder again.
             let isAble: Bool =
                 !rights.holders.directory.isCatchingUp && !host.isDiskFailing && !isRevoked
-                && !routes.membership.isLargeSite && !rights.holders.directory.isCatchingUp
+                && !routes.membership.isLargeSite
             handover.receive(message, on: link, isAble: isAble, &out)
         case .catchingUp(let value): catchUp.receive(isCatchingUp: value, on: link, &out)
         default: try fences.receive(message, on: link, &out)
