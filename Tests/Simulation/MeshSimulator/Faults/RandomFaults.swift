@@ -60,8 +60,8 @@ struct RandomFaults {
             perform(.kill(name))
             later(.start(name))
         case 5:
-            perform(.stop(name))
-            later(.start(name))
+            perform(.shutDown(name))
+            scheduler.schedule(after: .seconds(6)) { later(.start(name)) }
         case 6, 7, 8:
             perform(.power(name, afterWrites: scheduler.draw(below: 40)))
             scheduler.schedule(after: .seconds(6)) { later(.start(name)) }
