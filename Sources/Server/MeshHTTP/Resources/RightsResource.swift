@@ -12,7 +12,7 @@ struct RightsResource: Sendable {
     let remote: RemoteRights
 
     func site(_ call: Call) async throws -> Response {
-        if let site = call.site, let reply = try await remote.status(of: site) {
+        if let site = try Call.site(call.site), let reply = try await remote.status(of: site) {
             return Response(relaying: reply)
         }
         return try .json(try await service.site())
