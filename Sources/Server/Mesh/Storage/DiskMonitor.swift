@@ -96,12 +96,14 @@ final class DiskMonitor: Sendable {
             checkDescriptors()
         }
         let isStalled: Bool = new.condition == .stalled
+        // The log names a stall before its consequences, and a recovery once writes work again.
+        if isStalled { log(new, after: old) }
         // Requests are cancelled first, so that none of them blocks a spare thread.
         waiters.update(stall: isStalled ? MeshError(StoreError.diskStalled) : nil)
         if new != old {
             store.suspend(with: new.suspension)
             store.readers.setSpareThreads(isStalled ? Self.spareReaders : 0)
-            log(new, after: old)
+            if !isStalled { log(new, after: old) }
         }
         return new.needsRestart
     }
