@@ -17,6 +17,8 @@ struct Workspace {
     /// The metrics of the changes so far.
     var counts: RuleCounts = RuleCounts()
     var cache: RuleCache = RuleCache()
+    /// The damage that this transaction has found, by incident ID.
+    var incidents: [String: Incident] = [:]
     private var shares: UndoShare.Finder = UndoShare.Finder()
     private var purgeLists: [KeyName: PurgeList] = [:]
 
