@@ -157,7 +157,7 @@ package struct Engine {
             if !hasTwin(now) { beacons.hurry(now: now) }
             selfCheck.receiveDuplicateBeacon(now: now)
         case .host(let state): selfCheck.host = state
-        case .maintenance(let fact): selfCheck.note(fact)
+        case .maintenance(let fact): if selfCheck.note(fact) { publishReport(now) }
         case .holdingsCounted(let holdings): counted(holdings, now)
         case .downloading(let releases): gateway.downloading(releases, now: now)
         }
@@ -262,7 +262,7 @@ package struct Engine {
         membership.tick(now)
         // A failing disk may never deliver its counts, so its report does not wait for them.
         let isCounting: Bool = reportGossip.requestCounts(now: now, &out)
-        if selfCheck.isDiskUnreported || (isCounting && selfCheck.host.diskCondition != .working) {
+        if selfCheck.isReportDue || (isCounting && selfCheck.host.diskCondition != .working) {
             publishReport(now)
         }
         delivery.poll(
@@ -618,12 +618,12 @@ package struct Engine {
     }
 
     private mutating func publishReport(_ now: Instant) {
+        guard selfCheck.mayReport else { return }
         let content: ServerReport.Content = selfCheck.content(
             unsent: unsent(now: now), centre: centreReach(now: now), clock: clock.host,
             plan: dialler.plan, links: links, membership: membership, now: now)
-        if reportGossip.publish(content, links: links, membership: membership, now: now, &out) {
-            selfCheck.diskReported()
-        }
+        selfCheck.isReportDue = !reportGossip.publish(
+            content, links: links, membership: membership, now: now, &out)
     }
 
     /// The request that stores new reports and confirmations for the next start, if any are due.

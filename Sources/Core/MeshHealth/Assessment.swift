@@ -46,7 +46,7 @@ package struct Assessment: Sendable {
         let observed = facts.peers.filter { $0.isMember && facts.observes($0) }
         var members = Dictionary(
             grouping: [own] + observed.map(remote.health), by: \.standing.site)
-        var notices = notices
+        var notices = notices + reportedNotices
         for server in facts.peers where server.wasRevokedRecently && !server.isCentral {
             guard members[server.standing.site] == nil, facts.observes(server) else { continue }
             members[server.standing.site] = []
@@ -100,7 +100,31 @@ package struct Assessment: Sendable {
         let connectors: [HealthIssue] = Set(others.map(\.standing.site)).subtracting([home])
             .sorted().flatMap { bySite[$0] ?? [] }
         let known: [HealthIssue] = far.filter { $0.code.kind == .fault || $0.code.kind == .stall }
+        let listed: Set<Substring> = Set(others.map { $0.standing.site[...] })
         return siteIssues + known + connectors
+            + reportedNotices.filter { listed.contains($0.subject.prefix { $0 != "/" }) }
+    }
+
+    /// What this server has seen of other servers, and the centre may be unable to see.
+    var observations: [HealthIssue] {
+        let refusals: [HealthIssue] = facts.peers.filter(facts.isNeighbour)
+            .flatMap { remote.health(of: $0).issues }
+            .filter { $0.code == .locked || $0.code == .versionIncompatible }
+        return notices + refusals + facts.unreachableNeighbours
+    }
+
+    /// The `observations` of other servers that this one has not made itself.
+    var reportedNotices: [HealthIssue] {
+        let reported: [HealthIssue] = local.shared.observations.sorted { $0.key < $1.key }
+            .flatMap(\.value).filter { $0.code != .neighbourUnreachable }
+        if reported.isEmpty { return [] }
+        let subjects: Set<String> = Set(reported.map(\.subject))
+        let known: [HealthIssue] =
+            notices
+            + facts.peers.filter { subjects.contains($0.name) }.flatMap {
+                remote.health(of: $0).issues
+            }
+        return reported.filter { !known.contains(where: $0.isSameFinding) }
     }
 
     /// Findings about identities, for which only this server may hold the evidence.

@@ -30,6 +30,13 @@ package struct ChannelHealth: Sendable {
             pending: pending, status: status)
     }
 
+    /// The same, for a server whose wait has outlasted its deadline.
+    var overdue: ChannelHealth {
+        ChannelHealth(
+            channel: channel, state: status?.phase == .fetching ? .behind : state,
+            intended: intended, pending: pending, status: status)
+    }
+
     /// The issue of the named server, if this state is one.
     package func issue(of server: String) -> HealthIssue? {
         guard state == .behind || state == .failed else { return nil }

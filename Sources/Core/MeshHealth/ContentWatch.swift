@@ -33,7 +33,7 @@ package struct ContentWatch: Sendable {
     /// A stored release waits for the site's own clock, and time zones span 26 hours.
     private static let readyLimit = Duration.seconds(26 * 3600)
     /// A status names this setting while the server may not download.
-    private static let hoursSetting = "content.hours"
+    static let hoursSetting = "content.hours"
 
     private var channels: [Channel] = []
     private var localTime = ""
@@ -146,6 +146,8 @@ package struct ContentFacts: Sendable {
     package var watch = ContentWatch()
     /// The servers whose content status reaches this one.
     package var members: [NodeID: RolloutMember] = [:]
+    /// The channels of this server that have missed `content.hours`.
+    package var overdue: Set<String> = []
 
     func channels(
         of server: NodeID, isAble: Bool, upFor: Duration?, now: Instant

@@ -30,7 +30,10 @@ package struct Diagnosis {
         case .alive, .suspect, .away: break
         }
         let health = assessment.findings(about: server)
-        let first = health.issues.first { !(server.isLinked && $0.code == .notObserved) }
+        let notices: [HealthIssue] = assessment.reportedNotices.filter { $0.subject == server.name }
+        let first = (health.issues + notices).first {
+            !(server.isLinked && $0.code == .notObserved)
+        }
         if server.path == .absent || health.standing.state == .away {
             if let first, first.code == .locked { return first }
             return dialFailure(of: server) ?? first ?? HealthIssue(.notDialled, server.name)

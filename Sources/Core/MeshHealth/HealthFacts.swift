@@ -107,6 +107,10 @@ package struct HealthFacts: Sendable {
     package var unsent: [Scope: PendingRecords]?
     /// Records that other servers report and this one lacks.
     package var missing: [Scope: PendingRecords] = [:]
+    /// Whether counter rights of this site cannot be used.
+    package var isStockStranded: Bool = false
+    /// Why `/readyz` fails, and since when it has.
+    package var obstacle: (reason: String, since: Instant)?
 
     /// The data directory.
     package var directory = ""
@@ -150,6 +154,19 @@ package struct HealthFacts: Sendable {
     var hasMembers: Bool { peers.contains(where: \.isMember) }
 
     func isNeighbour(_ peer: ServerFacts) -> Bool { peer.standing.site == own.standing.site }
+
+    /// The members of this site that this server does not reach, each with its last failed dial.
+    package var unreachableNeighbours: [HealthIssue] {
+        peers.filter { isNeighbour($0) && $0.standing.state == .away }.map { peer in
+            let tried: AddressFacts? = addresses.first { $0.node == peer.id && $0.failures > 0 }
+            return HealthIssue(
+                .neighbourUnreachable, peer.name,
+                with: [
+                    .servers: .text(own.name), .address: tried.map { .text($0.address) },
+                    .reason: tried?.lastFailure.map { .text($0.reason) },
+                ])
+        }
+    }
 
     /// Whether this server gets the reports of `peer`. A site gets its own and its partition's.
     package func observes(_ peer: ServerFacts) -> Bool {

@@ -16,6 +16,9 @@ package struct HealthIssue: Hashable, Sendable {
         case away, suspect, silent
         case syncPending = "sync_pending"
         case linkBlocked = "link_blocked"
+        case neighbourUnreachable = "neighbour_unreachable"
+        case notReady = "not_ready"
+        case issuesOmitted = "issues_omitted"
         case siteVacant = "site_vacant"
         case stockStranded = "stock_stranded"
         // Content.
@@ -96,6 +99,9 @@ package struct HealthIssue: Hashable, Sendable {
         }
     }
 
+    /// The `cause` of `away` when no server of the site responds.
+    package static let siteOffline: String = "site_offline"
+
     /// The kind of finding.
     package let code: Code
     /// What it is about. A server is named `SITE/NAME`.
@@ -144,7 +150,6 @@ extension ServerReport.Trouble {
         case .linkBlocked: .linkBlocked
         case .expiryFailed: .expiryFailed
         case .fileMissing: .fileMissing
-        case .stockStranded: .stockStranded
         case .noDescriptors: .noDescriptors
         default: nil
         }

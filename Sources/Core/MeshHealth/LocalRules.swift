@@ -7,6 +7,8 @@ internal import MeshMembership
 
 /// Assesses the server that answers, of which more is known than its report says.
 struct LocalRules: Sendable {
+    private static let unreadyLimit: Duration = .seconds(60)
+
     let facts: HealthFacts
     let shared: SharedEvidence
 
@@ -18,7 +20,9 @@ struct LocalRules: Sendable {
         // A server that stores no records does not learn of a newer release.
         let channels: [ChannelHealth] = facts.content.channels(
             of: facts.own.id, isAble: isAble, upFor: nil, now: facts.now
-        ).map { isAble ? $0 : $0.unconfirmed }
+        ).map { facts.content.overdue.contains($0.channel) ? $0.overdue : $0 }.map {
+            isAble ? $0 : $0.unconfirmed
+        }
         let rebuilds = facts.rebuilds.map {
             HealthIssue(.databaseRebuilt, name, with: [.reason: .text($0)])
         }
@@ -31,7 +35,7 @@ struct LocalRules: Sendable {
             rebuilds, faults, notes, identity, reported(.certificateExpired), stalls(),
             connectivity,
             channels.compactMap { $0.issue(of: name) },
-            reported(.stockStranded, .expiryFailed, .fileMissing, .certificateExpiring, .diskLow),
+            waits, reported(.expiryFailed, .fileMissing, .certificateExpiring, .diskLow),
             standbys, backup,
         ]
         // Without the centre, the newest release is not known.
@@ -96,6 +100,19 @@ struct LocalRules: Sendable {
         let standing = facts.own.standing
         return troubles.filter { standing.troubles.contains($0) }
             .map { shared.issue(for: $0, of: standing) }
+    }
+
+    /// The waits that have outlasted their deadlines.
+    private var waits: [HealthIssue] {
+        var issues: [HealthIssue] = facts.isStockStranded ? [HealthIssue(.stockStranded, name)] : []
+        if let (reason, since) = facts.obstacle, facts.now.since(since) >= Self.unreadyLimit,
+            faults.isEmpty, reported(.certificateExpired).isEmpty
+        {
+            let age: HealthIssue.Value = .seconds(facts.now.since(since))
+            issues.append(
+                HealthIssue(.notReady, name, with: [.reason: .text(reason), .seconds: age]))
+        }
+        return issues
     }
 
     private var standbys: [HealthIssue] {

@@ -18,12 +18,16 @@ struct PeerRules: Sendable {
     /// Servers whose last dial found no common protocol version.
     private let incompatible: Set<NodeID>
     private let sitesWithStrandedStock: Set<String>
+    private let onlineSites: Set<String>
 
     init(facts: HealthFacts, shared: SharedEvidence) {
         (self.facts, self.shared) = (facts, shared)
+        let alive = facts.peers.lazy.map(\.standing).filter { $0.state == .alive }
+        let home: String = facts.own.standing.site
+        onlineSites = Set(alive.map(\.site)).union([home])
         sitesWithStrandedStock = Set(
-            ([facts.own] + facts.peers).lazy.map(\.standing)
-                .filter { $0.state == .alive && $0.troubles.contains(.stockStranded) }.map(\.site))
+            alive.filter { $0.ownIssues.contains { $0.code == .stockStranded } }.map(\.site)
+        ).union(facts.isStockStranded ? [home] : [])
         incompatible = Set(
             facts.addresses.filter { $0.lastFailure?.cause == .noCommonVersion }.compactMap(\.node))
     }
@@ -39,10 +43,13 @@ struct PeerRules: Sendable {
         let locks = locks(of: server)
         let standing = corrected(server, isLocked: !locks.isEmpty)
         let reported = reported(by: server)
+        let own: [HealthIssue] = standing.ownIssues
+        let late: [String?] = own.filter { $0.code == .contentBehind }.map { $0.text(.channel) }
         let channels = facts.content.channels(
             of: server.id,
             isAble: standing.state != .away && !reported.contains { $0.code.stopsWrites },
-            upFor: standing.inStateFor, now: facts.now)
+            upFor: standing.inStateFor, now: facts.now
+        ).map { late.contains($0.channel) ? $0.overdue : $0 }
         var issues: [HealthIssue] = []
         if let reason = server.incompatibility, standing.state == .away {
             issues.append(
@@ -55,6 +62,7 @@ struct PeerRules: Sendable {
         if standing.state == .alive, let issue = shared.blockage(of: server) {
             issues.append(issue)
         }
+        if let issue = shared.split(of: standing) { issues.append(issue) }
         issues += reported.filter { $0.code.kind == .fault }
         issues += reported.filter { $0.code.kind != .fault }
         issues += channels.compactMap { $0.issue(of: server.name) }
@@ -62,6 +70,9 @@ struct PeerRules: Sendable {
         if standing.state == .alive, standing.report?.isBackupOverdue == true {
             issues.append(HealthIssue(.backupOverdue, server.name))
         }
+        // A content status can overtake the report.
+        let served: [String?] = channels.filter { $0.state == .current }.map(\.channel)
+        issues = issues.merging(own.filter { !served.contains($0.text(.channel)) })
         let isProven = standing.state == .alive && standing.isReportFresh
         return ServerHealth(
             standing: standing, issues: issues, channels: channels,
@@ -74,8 +85,11 @@ struct PeerRules: Sendable {
         if isLocked, standing.state == .away, let age = standing.reportAge {
             standing.inStateFor = age
         }
-        // The centre's backups are no concern of a site.
-        if server.isCentral, !facts.own.isCentral { standing.report?.isBackupOverdue = nil }
+        // The centre's backups and local issues are no concern of a site.
+        if server.isCentral, !facts.own.isCentral {
+            standing.report?.isBackupOverdue = nil
+            standing.report?.issues = []
+        }
         // Gossip may call the centre alive although no path leads there.
         if server.isCentral, !facts.own.isCentral, !server.isLinked, standing.state == .alive {
             switch facts.centre {
@@ -140,13 +154,16 @@ struct PeerRules: Sendable {
         case .suspect: return HealthIssue(.suspect, server.fullName)
         case .away:
             let last = server.report?.troubles.filter { $0 != .linkBlocked }.map(\.name) ?? []
-            let isStranded: Bool = sitesWithStrandedStock.contains(server.site)
+            var cause: String? = onlineSites.contains(server.site) ? nil : HealthIssue.siteOffline
+            if sitesWithStrandedStock.contains(server.site) {
+                cause = HealthIssue.Code.stockStranded.rawValue
+            }
             return HealthIssue(
                 .away, server.fullName,
                 with: [
                     .seconds: server.inStateFor.map { .seconds($0) },
                     .reason: last.isEmpty ? nil : .text(last.joined(separator: ", ")),
-                    .cause: isStranded ? .text(HealthIssue.Code.stockStranded.rawValue) : nil,
+                    .cause: cause.map { .text($0) },
                 ])
         case .alive, .left, .revoked: return nil
         }

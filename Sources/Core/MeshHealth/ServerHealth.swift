@@ -80,9 +80,10 @@ extension HealthIssue.Code {
     package var check: HealthCheck? {
         switch self {
         case .away, .suspect, .linkBlocked, .centreUnreachable, .noPeers, .seedSilent, .siteVacant,
-            .notObserved:
+            .notObserved, .neighbourUnreachable:
             .link
-        case .unsent, .behind, .silent, .syncPending, .stockStranded: .records
+        case .unsent, .behind, .silent, .syncPending, .stockStranded, .notReady: .records
+        case .issuesOmitted: nil
         case .contentBehind, .contentFailed: .content
         case .clockWrong: .clock
         case .backupOverdue: .backup

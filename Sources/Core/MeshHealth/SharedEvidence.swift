@@ -8,6 +8,8 @@ internal import MeshMembership
 struct SharedEvidence: Sendable {
     /// For each server that accepts no connection, a neighbour that has tried.
     private var blocked: [ShortID: String] = [:]
+    /// At the centre, what the servers of sites report about each other, by subject.
+    private(set) var observations: [String: [HealthIssue]] = [:]
     private let wallSeconds: UInt64
 
     init(_ facts: HealthFacts) {
@@ -15,6 +17,10 @@ struct SharedEvidence: Sendable {
         note(blockedBy: facts.own.standing)
         for peer in facts.peers where peer.standing.state == .alive {
             note(blockedBy: peer.standing)
+            for issue in facts.own.isCentral ? peer.standing.observations : []
+            where observations[issue.subject]?.contains(where: issue.isSameFinding) != true {
+                observations[issue.subject, default: []].append(issue)
+            }
         }
     }
 
@@ -28,6 +34,19 @@ struct SharedEvidence: Sendable {
         let port: HealthIssue.Value? = server.port.map { .count($0) }
         return HealthIssue(
             .linkBlocked, server.name, with: [.servers: .text(neighbour), .port: port])
+    }
+
+    /// A neighbour's report that it cannot reach a server that responds here.
+    func split(of server: ServerStanding) -> HealthIssue? {
+        func isSplit(_ issue: HealthIssue) -> Bool { issue.code == .neighbourUnreachable }
+        guard server.state == .alive,
+            let issue = observations[server.fullName]?.first(where: isSplit)
+        else { return nil }
+        // The report may predate the return of the server, unless that one agrees with it.
+        let isMutual: Bool = server.observations.contains {
+            isSplit($0) && $0.subject == issue.text(.servers)
+        }
+        return isMutual || server.inStateFor ?? .zero >= PendingRecords.stallThreshold ? issue : nil
     }
 
     /// The issue for a trouble in a server's report, with the details that the report has.

@@ -12,6 +12,8 @@ package enum NoteKind: String, CaseIterable, Sendable {
     case scrub
     /// When the last backup was completed, and since when one is expected.
     case backup
+    /// Since when channels have waited for `content.hours`.
+    case download
     /// What a node said last of itself.
     case report
     /// A certificate, by its hash: once more beside the records.

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import MeshCore
+import MeshCrypto
 import MeshDiscovery
 import MeshMembership
+import MeshStore
 import MeshTesting
 import Testing
 
@@ -141,6 +143,13 @@ private let localCases: [Case] = [
         $0.backup = BackupStatus(
             completed: 0, expectedSince: nil, limit: 10, isCentral: false, now: 11)
     },
+    Case("stranded stock", issues: [.stockStranded], why: .inSync) { $0.isStockStranded = true },
+    Case("short catch-up", issues: [], why: .inSync) {
+        $0.obstacle = ("catching up", $0.now.advanced(by: .seconds(-59)))
+    },
+    Case("long catch-up", issues: [.notReady], why: .inSync) {
+        $0.obstacle = ("catching up", $0.now.advanced(by: .seconds(-60)))
+    },
     Case("dead standby", issues: [.standbyMissing], why: .inSync) { $0.standbys = (1, 2) },
     Case("running standby", issues: [], why: .inSync) { $0.standbys = (1, 1) },
     Case("stalled disk", issues: [.diskStalled], why: .diskStalled) {
@@ -272,5 +281,89 @@ private let localCases: [Case] = [
         interface.silence = .seconds(60)
         facts.interfaces = [interface, interface]
         #expect(facts.issues(of: "s1/a").map(\.code) == [.multicastBlocked])
+    }
+}
+
+extension ServerFacts {
+    /// The same server, after a signed report with these issues has crossed the wire.
+    fileprivate func reporting(_ issues: [ReportedIssue]) throws -> ServerFacts {
+        var content = try #require(standing.report)
+        content.issues = issues
+        let sent = ServerReport(
+            key: try TestMesh().identity("a", site: "s1").nodeKey, mesh: Bench.mesh,
+            version: .init(incarnation: 1, counter: 1), content)
+        let received = try ServerReport(decoding: sent.encoded)
+        #expect(received.isAuthentic(in: Bench.mesh) && received.content.known.isEmpty)
+        var facts = self
+        facts.standing.report = received.content
+        return facts
+    }
+
+    fileprivate func reporting(own issues: [HealthIssue]) throws -> ServerFacts {
+        try reporting(IssueReport.encode(own: issues, observed: [], by: self))
+    }
+
+    fileprivate func missing(_ neighbour: String, uptime: Int = 60) throws -> ServerFacts {
+        var facts = HealthFacts(own: self)
+        facts.peers = [server(neighbour, .away), server("centre")]
+        return try reporting(IssueReport.issues(of: Assessment(facts), uptime: .seconds(uptime)))
+    }
+}
+
+@Suite struct `The centre's view of a shop` {
+    @Test(arguments: HealthIssue.Code.allCases)
+    func `has every issue of a server with its parameters`(code: HealthIssue.Code) throws {
+        let issue = HealthIssue(code, "s1/a", with: [.reason: .text("é"), .rate: .number(-7)])
+        let implied: [HealthIssue.Code] = [
+            .centreUnreachable, .noPeers, .seedSilent, .linkBlocked, .revoked,
+        ]
+        let author = server("a", reports: ServerReport.Trouble.all.filter { $0.code == code })
+        let site = try #require(shop([try author.reporting(own: [issue])]))
+        #expect(site.issues.map(\.code) == (implied.contains(code) ? [] : [code]))
+        #expect(site.issues.allSatisfy { $0.text(.reason) == "é" && $0.number(.rate) == -7 })
+        #expect((site.verdict == .well) == implied.contains(code))
+    }
+
+    @Test(arguments: localCases.filter { !$0.issues.contains(.revoked) })
+    fileprivate func `includes the shop's own`(_ example: Case) throws {
+        let local = Assessment(example.facts)
+        let codes = local.own.issues.map(\.code)
+        let troubles = ServerReport.Trouble.all.filter { $0.code.map(codes.contains) == true }
+        let author = try server("a", reports: troubles)
+            .reporting(IssueReport.issues(of: local, uptime: .seconds(60)))
+        var neighbour = example.facts.peers[0]
+        neighbour.keyRequests = []
+        let site = try #require(shop([author, neighbour]))
+        #expect(Set(local.siteIssues).subtracting(site.issues) == [])
+    }
+
+    @Test func `names unknown codes, and counts what did not fit`() throws {
+        let newer = try server("a").reporting([.init(code: "on_fire", subject: "", details: [9])])
+        #expect(shop([newer])?.issues.map { $0.text(.cause) } == ["on_fire"])
+        let reason = HealthIssue.Value.text(String(repeating: "x", count: 70_000))
+        let long = HealthIssue(.databaseRebuilt, "s1/a", with: [.reason: reason])
+        let site = try #require(shop([try server("a").reporting(own: [long, long, long, long])]))
+        #expect(site.issues.map(\.code) == [.databaseRebuilt, .databaseRebuilt, .issuesOmitted])
+        #expect(site.issues[0].text(.reason)?.last == "…" && site.issues.last?.number(.count) == 2)
+    }
+
+    @Test func `shows a split, but not a start or a dead neighbour as one`() throws {
+        func split(_ servers: ServerFacts...) -> [String]? {
+            shop(servers)?.issues.filter { $0.code == .neighbourUnreachable }.map(\.subject)
+        }
+        let witness = try server("a").missing("b")
+        #expect(split(witness, try server("b", since: 1).missing("a")) == ["s1/a", "s1/b"])
+        #expect(split(witness, server("b")) == ["s1/b"])
+        #expect(split(witness, server("b", since: 1)) == [])
+        #expect(split(witness, server("b", .away)) == [])
+        #expect(split(try server("a").missing("b", uptime: 1), server("b")) == [])
+        #expect(split(try server("a", .away).missing("b"), server("b")) == [])
+    }
+
+    @Test func `is not mirrored by the shop, which learns no text of the centre`() throws {
+        let issue = HealthIssue(.notesCorrupt, "hq/centre", with: [.reason: .text("/secret")])
+        let centre = try server("centre").reporting(own: [issue])
+        #expect(centre.standing.ownIssues == [HealthIssue(.notesCorrupt, "hq/centre")])
+        #expect(Assessment(replicationCases[0].facts).health(of: centre).issues == [])
     }
 }

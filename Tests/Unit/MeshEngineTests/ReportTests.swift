@@ -105,6 +105,23 @@ import Testing
         #expect(told.first?.1.content.troubles == [.diskFull])
     }
 
+    @Test func `carry the first assessment, and hurry only for a change of codes`() {
+        func issues(_ detail: UInt8) -> Input {
+            let details = [UInt8](repeating: detail, count: ReportedIssue.byteCountMax - 5)
+            return .maintenance(.issues([ReportedIssue(code: "x", subject: "", details: details)]))
+        }
+        var bench = Bench(own)
+        let (_, _) = bench.link(centre, dialled: true)
+        _ = bench.give(.maintenance(.issuesPending))
+        let many = (0..<99).map { (Scope(namespace: "n\($0)", audience: .all), UInt64(1)) }
+        #expect(reports(bench.give(holdings(Dictionary(uniqueKeysWithValues: many)))).isEmpty)
+        #expect(reports(bench.give(issues(1))).map(\.1.content.issues.count) == [1])
+        #expect(reports(bench.give(.maintenance(.issues([])))).isEmpty)
+        #expect(reports(bench.wait(5)).map(\.1.content.issues.count) == [0])
+        #expect(reports(bench.give(issues(1)) + bench.wait(5)).count == 1)
+        #expect(reports(bench.give(issues(2))).isEmpty)
+    }
+
     @Test func `name a stalled disk although the store never answers, and stay fresh`() {
         var bench = Bench(own)
         let (_, _) = bench.link(centre, dialled: true)

@@ -46,6 +46,9 @@ enum ReportVectors {
         try write(
             "relay-ok", "ok", report { $0.declinesRelay = true },
             "The same as report-ok, from a server that declines relayed reports.")
+        let issue = ReportedIssue(
+            code: "not_ready", subject: "", details: [7] + "seconds".utf8 + [0, 120])
+        try write("issues", "ok", report { $0.issues = [issue] }, "It has not been ready for 60 s.")
         var changed = good
         changed[57] ^= 1
         try write("changed", "refused \(Refusal.badSignature)", changed, "The first, changed.")

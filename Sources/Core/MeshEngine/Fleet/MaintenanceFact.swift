@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import MeshMembership
+
 /// The state of a recurring task, which the host observes and the engine reports.
 package enum MaintenanceFact: Hashable, Sendable {
     /// The TLS certificate of the API expires at this time, in seconds since 1970.
@@ -10,6 +12,8 @@ package enum MaintenanceFact: Hashable, Sendable {
     case expiryFailing(Bool)
     /// Whether a file is listed whose content was deleted.
     case fileContentMissing(Bool)
-    /// Whether counter rights of this site depend on an unreachable server.
-    case stockStranded(Bool)
+    /// The first report should wait for `issues`, or a restart would briefly clear them.
+    case issuesPending
+    /// The result of the server's assessment of itself.
+    case issues([ReportedIssue])
 }

@@ -89,7 +89,7 @@ struct ReportGossip {
         {
             flood(report, from: nil, links: links, membership: membership, now: now, &out)
         }
-        return book.own?.report.content.troubles == content.troubles
+        return book.own?.report.content.hasSameHealth(as: content) == true
     }
 
     /// Sends a new peer this server's report, and the fresh ones of others that it needs.

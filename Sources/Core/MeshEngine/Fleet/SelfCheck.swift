@@ -14,7 +14,7 @@ struct SelfCheck {
     private static let duplicateMemory: Duration = .seconds(60)
 
     var host: HostState = HostState() {
-        didSet { if host.diskCondition != oldValue.diskCondition { isDiskUnreported = true } }
+        didSet { if host.diskCondition != oldValue.diskCondition { isReportDue = true } }
     }
     /// When the TLS certificate expires, in seconds since 1970.
     private var certificateExpiry: UInt64?
@@ -22,9 +22,10 @@ struct SelfCheck {
     private var isBackupOverdue: Bool?
     private var isExpiryFailing: Bool = false
     private var isFileContentMissing: Bool = false
-    private var isStockStranded: Bool = false
-    /// Whether the disk's condition has changed since the last report.
-    private(set) var isDiskUnreported: Bool = false
+    private var issues: [ReportedIssue] = []
+    private var awaitsIssues: Bool = false
+    /// Whether the server's health has changed since the last report.
+    var isReportDue: Bool = false
     /// Whether a central server reported more records than this one held at the last count.
     private(set) var isBehindCentre: Bool = false
     private(set) var lag: LagWatch = LagWatch()
@@ -50,17 +51,25 @@ struct SelfCheck {
 
     mutating func receiveDuplicateBeacon(now: Instant) { lastDuplicateBeacon = now }
 
-    mutating func note(_ fact: MaintenanceFact) {
+    var mayReport: Bool { !awaitsIssues || isDiskFailing }
+
+    /// - Returns: whether a report may be due.
+    @discardableResult
+    mutating func note(_ fact: MaintenanceFact) -> Bool {
         switch fact {
         case .certificateExpiry(let time): certificateExpiry = time
         case .expiryFailing(let isFailing): isExpiryFailing = isFailing
         case .fileContentMissing(let isMissing): isFileContentMissing = isMissing
-        case .stockStranded(let isStranded): isStockStranded = isStranded
         case .backupOverdue(let isOverdue): isBackupOverdue = isOverdue
+        case .issuesPending: awaitsIssues = true
+        case .issues(let current):
+            let isNew: Bool = awaitsIssues || current != issues
+            awaitsIssues = false
+            issues = current
+            return isNew && store != nil
         }
+        return false
     }
-
-    mutating func diskReported() { isDiskUnreported = false }
 
     /// Takes the store's counts, and compares them with those that other servers report.
     mutating func counted(
@@ -87,6 +96,8 @@ struct SelfCheck {
         lag.observe(own: holdings.known, reported: central.merging(local) { max($0, $1) }, now: now)
         let isDamaged: Bool = damage.check(
             holdings, links: links, progress: progress, membership: membership, now: now, &out)
+        // A slow assessment delays the first report by one count at most.
+        if store != nil { awaitsIssues = false }
         store = (holdings, isDamaged)
     }
 
@@ -105,6 +116,7 @@ struct SelfCheck {
         content.program = host.program
         content.wireVersion = LinkSpecification.versions.upperBound
         content.disk = host.disk
+        content.issues = issues
 
         var troubles: [ServerReport.Trouble] = hostTroubles(clock: clock, now: now)
         if hasDuplicate(now: now) { troubles.append(.copied) }
@@ -125,7 +137,7 @@ struct SelfCheck {
         let listed = known.keys.sorted().filter { scope in
             if case .site(let site) = scope.audience { return site == own.ticket.site }
             return !links.fleet.withdraws(scope, from: own.ticket)
-        }.prefix(ServerReport.scopesMax - ServerReport.reservedScopes)
+        }.prefix(ServerReport.scopesMax - ServerReport.reservedScopes - issues.entryCount)
         content.known = known.filter { listed.contains($0.key) }
         let held: Int = known.keys.count { !links.fleet.withdraws($0, from: own.ticket) }
         content.isWhole = store != nil && content.known.count == held
@@ -146,7 +158,6 @@ struct SelfCheck {
         }
         if isExpiryFailing { troubles.append(.expiryFailed) }
         if isFileContentMissing { troubles.append(.fileMissing) }
-        if isStockStranded { troubles.append(.stockStranded) }
         if host.lacksDescriptors { troubles.append(.noDescriptors) }
         if store?.isDamaged == true { troubles.append(.damaged) }
         if clock.verdict.error != nil { troubles.append(.clockWrong) }

@@ -48,13 +48,11 @@ package struct ServerReport: Hashable, Sendable {
         package static let expiryFailed = Trouble(rawValue: 15)
         /// It lists a file whose content was deleted.
         package static let fileMissing = Trouble(rawValue: 16)
-        /// Counter rights of its site depend on a server that it cannot reach.
-        package static let stockStranded: Trouble = Trouble(rawValue: 17)
         /// All that this program knows.
         package static let all: [Trouble] = [
             diskFull, diskLow, clockWrong, damaged, copied, seedSilent, unsent, behind,
             diskStalled, diskReadOnly, certificateExpiring, certificateExpired, linkBlocked,
-            noDescriptors, expiryFailed, fileMissing, stockStranded,
+            noDescriptors, expiryFailed, fileMissing,
         ]
 
         /// In the order of their numbers.
@@ -100,6 +98,8 @@ package struct ServerReport: Hashable, Sendable {
         package var isBackupOverdue: Bool?
         /// A server of its site that answers datagrams but accepts no connection.
         package var blockedNeighbour: ShortID?
+        /// The findings of its own assessment that the other fields do not convey.
+        package var issues: [ReportedIssue] = []
 
         /// Nothing is known, and nothing is wrong.
         package init() {}
@@ -107,6 +107,9 @@ package struct ServerReport: Hashable, Sendable {
         /// Whether both show the same health issues.
         package func hasSameHealth(as other: Content) -> Bool {
             troubles == other.troubles && isBackupOverdue == other.isBackupOverdue
+                && issues.elementsEqual(other.issues) {
+                    $0.code == $1.code && $0.subject == $1.subject
+                }
         }
 
         /// Whether peers must learn at once of a difference between the two.
@@ -176,6 +179,7 @@ package struct ServerReport: Hashable, Sendable {
         if let expiry = content.certificateExpiry { counts[tls] = expiry }
         if let isOverdue = content.isBackupOverdue { counts[backup] = isOverdue ? 1 : 0 }
         if let neighbour = content.blockedNeighbour { counts[blocked] = neighbour }
+        for entry in content.issues.entries { counts[entry] = 0 }
         writer.count(counts.count)
         for (scope, count) in counts.sorted(by: { $0.key < $1.key }) {
             writer.scope(scope)
@@ -232,6 +236,7 @@ package struct ServerReport: Hashable, Sendable {
         }
         content.certificateExpiry = content.known.removeValue(forKey: Self.tls)
         content.blockedNeighbour = content.known.removeValue(forKey: Self.blocked)
+        content.issues = [ReportedIssue](removingFrom: &content.known)
         self.content = content
         signature = try reader.signature()
         try reader.finish()

@@ -116,9 +116,12 @@ public struct FleetService: Sendable {
 
     /// What discovery has sent, heard and dialled.
     package func discovery() async throws -> DiscoveryView {
-        let survey = try await FleetSurvey(surveyor.fleet)
+        let health: HealthSurvey = try await HealthSurvey(surveyor)
+        let survey: FleetSurvey = health.fleet
         let (log, ticket) = (survey.snapshot.discovery, store.fleet.certificate.ticket)
-        let issues = survey.discovery.issues(of: "\(ticket.site)/\(ticket.node)").views
+        let issues =
+            survey.discovery.issues(of: "\(ticket.site)/\(ticket.node)").views
+            + health.assessment.facts.unreachableNeighbours.views
         var view = DiscoveryView(
             node: ticket.node, isEnabled: surveyor.fleet.isDiscovering,
             interfaces: log.interfaces.map { one in

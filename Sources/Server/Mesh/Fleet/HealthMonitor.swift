@@ -14,6 +14,7 @@ private final class HealthMonitorState: Sendable {
     fileprivate let scopes = LastKnown<[(scope: Scope, records: Int)]>([])
     fileprivate let content = LastKnown(HealthMonitor.Content())
     fileprivate let certificateExpiry = Mutex<UInt64?>(nil)
+    fileprivate let obstacle = Mutex<(reason: String, since: Instant)?>(nil)
     /// A hung read must not take one of the threads that answer requests.
     fileprivate let queue = DispatchQueue(label: "mesh.health")
 }
@@ -24,9 +25,9 @@ package struct HealthMonitor: Sendable {
     struct Content: Sendable {
         var overview: ContentOverview?
         var watch = ContentWatch()
+        var waits: DownloadWaitLog = DownloadWaitLog()
     }
 
-    private static let interval = Duration.seconds(5)
     /// Hashing a large release keeps the content queue busy for longer than a check may take.
     private static let contentTimeout = Duration.seconds(3)
 
@@ -45,13 +46,21 @@ package struct HealthMonitor: Sendable {
         (self.store, contentService, self.engine, self.clock) = (store, content, engine, clock)
     }
 
-    /// Keeps the facts recent until the task is cancelled. Requests report a read that fails.
-    func run() async {
-        while !Task.isCancelled {
-            await state.stored.result(read: readStored) { try await stall() }
-            await state.content.result(read: readContent) { try await stall() }
-            try? await Task.sleep(for: Self.interval, tolerance: .seconds(1))
+    /// The newest facts that can be read. Requests report a read that fails.
+    func refresh() async -> (StoredFacts, Content) {
+        await state.stored.result(read: readStored) { try await stall() }
+        await state.content.result(read: readContent) {
+            try await stall(orAfter: Self.contentTimeout)
         }
+        return (state.stored.last, state.content.last)
+    }
+
+    /// Why the server is not ready, and since when.
+    var obstacle: (reason: String, since: Instant)? { state.obstacle.withLock { $0 } }
+
+    func note(obstacle reason: String?) {
+        let since: Instant = obstacle?.since ?? clock.now
+        state.obstacle.withLock { $0 = reason.map { ($0, since) } }
     }
 
     func stored() async throws -> StoredFacts {
@@ -112,9 +121,6 @@ package struct HealthMonitor: Sendable {
                 store.attempt("look for stranded stock") {
                     try facts.stock.step(in: store, now: clock.now)
                 }
-                if facts.stock.isStranded != last.stock.isStranded {
-                    engine.post(.maintenance(.stockStranded(facts.stock.isStranded)))
-                }
                 return facts
             }
         }
@@ -128,7 +134,15 @@ package struct HealthMonitor: Sendable {
             }
             var watch = last.watch
             watch.observe(channels, localTime: overview.localTime, now: clock.now)
-            return Content(overview: overview, watch: watch)
+            if channels.isEmpty { return Content(overview: overview, watch: watch) }
+            let waits: DownloadWaitLog = try await read { store in
+                var waits: DownloadWaitLog = last.waits
+                store.attempt("note the wait for content.hours") {
+                    try waits.update(overview.channels, in: store)
+                }
+                return waits
+            }
+            return Content(overview: overview, watch: watch, waits: waits)
         }
     }
 

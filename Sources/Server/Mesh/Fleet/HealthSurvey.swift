@@ -25,11 +25,22 @@ struct HealthSurvey: Sendable {
     init(_ surveyor: HealthSurveyor, awaitsContent: Bool = false) async throws {
         let monitor = surveyor.monitor
         let current = try await monitor.content(isPatient: awaitsContent)
-        stored = try await monitor.stored()
-        fleet = await FleetSurvey(surveyor.fleet, certificates: stored.certificates)
+        let stored: StoredFacts = try await monitor.stored()
+        await self.init(
+            surveyor, stored: stored, current: current, certificates: stored.certificates)
+    }
+
+    /// - Parameter certificates: those of the servers to include.
+    init(
+        _ surveyor: HealthSurveyor, stored: StoredFacts, current: HealthMonitor.Content,
+        certificates: [Certificate]
+    ) async {
+        self.stored = stored
+        fleet = await FleetSurvey(surveyor.fleet, certificates: certificates)
         content = current.overview
         var facts = Self.facts(of: surveyor, fleet, stored: stored)
         facts.content.watch = current.watch
+        facts.content.overdue = current.waits.overdue
         if content?.channels.isEmpty == false {
             let own = surveyor.fleet.store.fleet.certificate
             for server in fleet.servers where Self.seesContent(own, of: server.certificate) {
@@ -69,6 +80,8 @@ struct HealthSurvey: Sendable {
         }
         (facts.centre, facts.addresses) = (snapshot.centre, fleet.addresses)
         (facts.unsent, facts.missing) = (snapshot.unsent, snapshot.missing)
+        facts.isStockStranded = stored.stock.isStranded
+        facts.obstacle = surveyor.monitor.obstacle
         facts.directory = surveyor.directory
         facts.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
         facts.corruptRecords = isRepairOver(surveyor, snapshot) ? 0 : stored.corruptRecords

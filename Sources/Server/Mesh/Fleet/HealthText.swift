@@ -38,7 +38,14 @@ struct HealthText {
         case .seedSilent: "\(subject) cannot reach its seed\(text(.address, " "))\(reason)"
         case .away:
             "\(subject) \(unreachable)" + text(.reason, "; it last reported ")
-                + (issue.text(.cause) == nil ? "" : "; stock is stranded at its site")
+                + (issue.text(.cause) == HealthIssue.Code.stockStranded.rawValue
+                    ? "; stock is stranded at its site" : "")
+        case .neighbourUnreachable:
+            "\(subject) cannot be reached from its neighbour\(text(.servers, " "))"
+                + (issue.text(.address).map { ", which dialled \($0)\(reason)" } ?? "")
+        case .notReady: "\(subject) has not been ready for clients\(age(" for "))\(reason)"
+        case .issuesOmitted:
+            "the report of \(subject) lacks room for \(counted("issue") ?? "issues")"
         case .suspect: "\(subject) has stopped responding"
         case .silent: "\(subject) is up but has sent no health report\(age(" for "))"
         case .linkBlocked:
@@ -65,7 +72,7 @@ struct HealthText {
         case .diskLow: "the disk of \(subject) is nearly full\(space)"
         case .damaged:
             "\(subject) has \(counted("corrupt record") ?? "corrupt records") to fetch again from a peer"
-        case .databaseRebuilt: text(.reason, "")
+        case .databaseRebuilt: "\(subject): \(issue.text(.reason) ?? "the database was rebuilt")"
         case .notesCorrupt:
             "\(subject) cannot replace its corrupt file mesh.sqlite-notes\(text(.reason, ": "))"
         case .standbyMissing:
@@ -136,10 +143,14 @@ struct HealthText {
         case .seedSilent:
             issue.text(.address).map { "run: meshctl why \($0)" }
                 ?? "run: meshctl ask \(subject) discovery"
+        case .neighbourUnreachable:
+            "if both are running, the site is split: check the switch, VLANs, Wi-Fi client isolation and firewalls between them"
+        case .away where issue.text(.cause) == HealthIssue.siteOffline:
+            "check the site's power and WAN link; its servers may still be working, so keep their data"
         case .away:
             "check its power and network, as it may only be cut off; if the host is beyond repair, run: meshctl replace \(subject) --out new.ticket"
         case .suspect, .notDialled: "in a few seconds, run: meshctl why \(subject)"
-        case .silent: "run: meshctl ask \(subject) status"
+        case .silent, .notReady, .issuesOmitted: "run: meshctl ask \(subject) status"
         case .linkBlocked: "allow incoming TCP\(port) in the firewall of \(subject)"
         case .stockStranded: "run: meshctl rights status \(siteOption)"
         case .siteVacant: "join a new server there; otherwise this notice ends after 30 days"

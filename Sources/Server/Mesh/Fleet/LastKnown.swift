@@ -21,6 +21,8 @@ final class LastKnown<Value: Sendable>: Sendable {
 
     init(_ initial: Value) { state = Mutex(State(value: initial)) }
 
+    var last: Value { state.withLock { $0.value } }
+
     /// - Parameter giveUp: returns when the caller should stop waiting.
     func value(
         read: @escaping Read, giveUp: @escaping @Sendable () async throws -> Void

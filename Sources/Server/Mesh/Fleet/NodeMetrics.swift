@@ -192,7 +192,12 @@ private struct NodeMetrics {
             }
             return Metric(name, .gauge, help: help, samples: samples)
         }
+        let byCode = Dictionary(grouping: sites.flatMap(\.issues), by: \.code)
+        let issues: [Metric.Sample] = HealthIssue.Code.allCases
+            .filter { $0.check != nil || byCode[$0] != nil }
+            .map { Metric.Sample(byCode[$0]?.count ?? 0, ("code", $0.rawValue)) }
         return [
+            Metric("issues", .gauge, help: "Health issues of all observed sites.", samples: issues),
             gauge("site_servers", "Servers of a site.") { $0.servers.count },
             gauge("site_servers_alive", "Reachable servers of a site.") { $0.alive },
             gauge("site_trouble", "Health issues of a site.") { $0.issues.count },

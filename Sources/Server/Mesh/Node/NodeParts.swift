@@ -69,6 +69,7 @@ final class NodeParts: Sendable {
         surveyor = FleetSurveyor(
             store: store, engine: engine, isDiscovering: configuration.discovery,
             listenPort: configuration.listenPort)
+        engine.post(.maintenance(.issuesPending))
         let health = HealthMonitor(
             store: store, content: ContentService(lane: content), engine: engine, clock: clock,
             backups: BackupLog(store: store, limit: configuration.backupMaxAge))

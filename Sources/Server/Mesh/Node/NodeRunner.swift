@@ -181,7 +181,8 @@ struct NodeRunner: Sendable {
         tasks.addTask(executorPreference: readers) {
             await parts.fleet.inquiries.respond(to: parts.changeHub)
         }
-        tasks.addTask { await parts.fleet.monitor.run() }
+        let reporter = IssueReporter(surveyor: parts.fleet.surveyor, readiness: parts.readiness)
+        tasks.addTask { await reporter.run() }
         if let lease = store.leased {
             let monitor = LeaseMonitor(
                 lease: lease, store: store, connections: parts.connections, engine: engine,

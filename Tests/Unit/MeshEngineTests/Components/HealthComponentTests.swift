@@ -79,7 +79,7 @@ import Testing
         let content = check.content(
             unsent: nil, centre: .unknown, clock: HostClock(), plan: plan, links: f.links,
             membership: f.membership, now: f.now)
-        #expect(check.isDiskUnreported && content.troubles == [.diskStalled] && !content.isWhole)
+        #expect(check.isReportDue && content.troubles == [.diskStalled] && !content.isWhole)
     }
 
     @Test func `flood an authentic report once, and a forged one never`() throws {

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+internal import MeshMembership
+
+extension ReportedIssue {
+    private static let textBytesMax: Int = 400
+
+    init(_ issue: HealthIssue, subject: String = "") {
+        var writer: WireWriter = WireWriter()
+        for (name, value) in issue.parameters.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
+            writer.short(name.rawValue.utf8)
+            switch value {
+            case .number(let number):
+                writer.u8(0)
+                writer.signed(number)
+            case .text(let text):
+                let mark: String = text.utf8.count > Self.textBytesMax ? "…" : ""
+                writer.u8(1)
+                writer.medium(Array(text.utf8.prefix(Self.textBytesMax)) + mark.utf8)
+            }
+        }
+        self.init(code: issue.code.rawValue, subject: subject, details: writer.bytes)
+    }
+
+    /// An issue that this release cannot read becomes `unknownTrouble`.
+    func decoded(from author: ServerStanding) -> HealthIssue {
+        let name: String = subject.isEmpty ? author.fullName : "\(author.site)/\(subject)"
+        guard let known = HealthIssue.Code(rawValue: code), let values = try? parameters() else {
+            return HealthIssue(.unknownTrouble, name, with: [.cause: .text(code)])
+        }
+        return HealthIssue(known, name, with: values)
+    }
+
+    private func parameters() throws(WireError) -> [HealthIssue.Parameter: HealthIssue.Value] {
+        var reader: WireReader = WireReader(details)
+        var values: [HealthIssue.Parameter: HealthIssue.Value] = [:]
+        while reader.left > 0 {
+            let name: String = try reader.name("parameter")
+            let value: HealthIssue.Value
+            if try reader.u8() == 0 {
+                value = .number(try reader.signed())
+            } else {
+                let bytes: [UInt8] = try reader.medium("text", limit: details.count)
+                value = .text(String(decoding: bytes, as: UTF8.self))
+            }
+            if let known = HealthIssue.Parameter(rawValue: name) { values[known] = value }
+        }
+        return values
+    }
+}
+
+extension ServerStanding {
+    /// What its fresh report says about its own health.
+    var ownIssues: [HealthIssue] {
+        freshIssues.filter(\.subject.isEmpty).map { $0.decoded(from: self) }
+    }
+
+    /// What it reports about the servers of its site, while it responds.
+    var observations: [HealthIssue] {
+        freshIssues.filter { state == .alive && !$0.subject.isEmpty }.map { $0.decoded(from: self) }
+    }
+
+    private var freshIssues: [ReportedIssue] { isReportFresh ? report?.issues ?? [] : [] }
+}

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+package import MeshMembership
+
+/// Selects the findings that a server puts into its report, so that the centre shows them too.
+package enum IssueReport {
+    /// The arrival of a report disproves the first three. The receiver derives the others.
+    static let implied: Set<HealthIssue.Code> = [
+        .centreUnreachable, .noPeers, .seedSilent, .linkBlocked, .revoked,
+    ]
+    /// A server has these until its first links are up.
+    private static let usualAtStart: Set<HealthIssue.Code> = [
+        .neighbourUnreachable, .keyNotEscrowed,
+    ]
+    /// This much of the report is kept free for `issuesOmitted`.
+    private static let reserve: Int = 40
+
+    /// Only first-hand findings are included, so servers cannot keep each other's issues alive.
+    package static func issues(of assessment: Assessment, uptime: Duration) -> [ReportedIssue] {
+        func isSettled(_ issue: HealthIssue) -> Bool {
+            uptime >= PendingRecords.stallThreshold || !usualAtStart.contains(issue.code)
+        }
+        let own: ServerFacts = assessment.facts.own
+        let troubles: [HealthIssue] = ServerReport.Trouble.all.map {
+            assessment.local.shared.issue(for: $0, of: own.standing)
+        }
+        return encode(
+            own: assessment.own.issues.filter { isSettled($0) && !troubles.contains($0) },
+            observed: assessment.observations.filter(isSettled), by: own)
+    }
+
+    static func encode(
+        own: [HealthIssue], observed: [HealthIssue], by author: ServerFacts
+    ) -> [ReportedIssue] {
+        let prefix: String = author.standing.site + "/"
+        var all: [ReportedIssue] = own.filter { !implied.contains($0.code) }.map {
+            ReportedIssue(author.isCentral ? redacted($0) : $0)
+        }
+        // Central servers observe each other directly.
+        for issue in observed where !author.isCentral && issue.subject.hasPrefix(prefix) {
+            let name: String = String(issue.subject.dropFirst(prefix.count))
+            all.append(ReportedIssue(issue, subject: Name.isValid(name) ? name : ""))
+        }
+        var free: Int = ReportedIssue.byteCountMax - reserve
+        var kept: [ReportedIssue] = []
+        for issue in all where issue.byteCount <= free {
+            free -= issue.byteCount
+            kept.append(issue)
+        }
+        guard kept.count < all.count else { return kept }
+        let count: HealthIssue.Value = .count(all.count - kept.count)
+        return kept + [ReportedIssue(HealthIssue(.issuesOmitted, "", with: [.count: count]))]
+    }
+
+    /// A central server's report reaches every site, which must not learn its paths or errors.
+    private static func redacted(_ issue: HealthIssue) -> HealthIssue {
+        HealthIssue(
+            issue.code, issue.subject,
+            with: issue.parameters.filter { $0.key == .cause || issue.text($0.key) == nil })
+    }
+}
+
+extension [HealthIssue] {
+    /// Adds the reported issues that are new, and completes the parameters of the others.
+    ///
+    /// The list of troubles is more recent, so an issue that has left it is not added.
+    func merging(_ reported: [HealthIssue]) -> [HealthIssue] {
+        var merged: [HealthIssue] = self
+        for issue in reported {
+            if let index = firstIndex(where: issue.isSameFinding) {
+                merged[index].parameters.merge(issue.parameters) { known, _ in known }
+            } else if !ServerReport.Trouble.all.contains(where: { $0.code == issue.code }) {
+                merged.append(issue)
+            }
+        }
+        return merged
+    }
+}
+
+extension HealthIssue {
+    func isSameFinding(as other: HealthIssue) -> Bool {
+        code == other.code && subject == other.subject
+            && (text(.channel) == nil || text(.channel) == other.text(.channel))
+    }
+}

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import FoundationEssentials
+internal import MeshHealth
+internal import MeshStore
+
+/// Keeps each channel's `DownloadWait` in the store's notes.
+struct DownloadWaitLog: Sendable {
+    private static let name: [UInt8] = Array("waits".utf8)
+
+    /// The channels that have missed `content.hours`.
+    private(set) var overdue: Set<String> = []
+    private var stored: [String: DownloadWait]?
+
+    /// Blocks on the disk at the first call, and when a wait begins or ends.
+    mutating func update(_ channels: [ChannelReport], in store: Store) throws {
+        let last: [String: DownloadWait] = try stored ?? Self.load(from: store)
+        let now: UInt64 = store.milliseconds / 1000
+        var waits: [String: DownloadWait] = [:]
+        for report in channels {
+            waits[report.channel] = DownloadWait.next(
+                after: last[report.channel], status: report.own, now: now)
+        }
+        overdue = Set(waits.filter { $0.value.isOverdue(now: now) }.keys)
+        if waits != last {
+            try store.notes.keep(.download, Self.name, value: Array(JSONEncoder().encode(waits)))
+        }
+        stored = waits
+    }
+
+    private static func load(from store: Store) throws -> [String: DownloadWait] {
+        guard let note = try store.notes.all(.download).first else { return [:] }
+        return try JSONDecoder().decode([String: DownloadWait].self, from: Data(note.value))
+    }
+}
