@@ -171,7 +171,7 @@ targets += [
         list(
             records, ["MeshContent", "MeshQuery", "Mesh", "MeshAPI", "MeshAssets", "CQRCode"],
             ["MeshHTTPServer", "MeshTLS", "MeshX509"], basics, logging,
-            nio("Core", "HTTP1"))),
+            nio("Core", "Posix", "HTTP1"))),
     server.library(
         "MeshDaemon",
         list(

@@ -97,6 +97,8 @@ package struct HealthFacts: Sendable {
     package var content = ContentFacts()
     /// The connectors, by the site whose health they belong to.
     package var connectors: [String: [ConnectorFacts]] = [:]
+    /// What this server's clients experience.
+    package var clients: ClientFacts = ClientFacts()
     /// Every other known server.
     package var peers: [ServerFacts] = []
     /// Whether the centre is reachable.

@@ -21,6 +21,13 @@ package struct HealthIssue: Hashable, Sendable {
         case issuesOmitted = "issues_omitted"
         case siteVacant = "site_vacant"
         case stockStranded = "stock_stranded"
+        // Clients.
+        case urlFailing = "url_failing"
+        case requestsRefused = "requests_refused"
+        case requestsSlow = "requests_slow"
+        case restarting
+        case tokenExpiring = "token_expiring"
+        case settingsInvalid = "settings_invalid"
         // Content.
         case contentBehind = "content_behind"
         case contentFailed = "content_failed"
@@ -81,6 +88,7 @@ package struct HealthIssue: Hashable, Sendable {
     package enum Parameter: String, CaseIterable, Sendable {
         case address, cause, count, fingerprint, first, free, path, rate, reason, second, seconds
         case servers, total, active, channel, port, release, namespace
+        case percent, token
     }
 
     /// The value of a parameter.

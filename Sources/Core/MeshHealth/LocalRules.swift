@@ -37,6 +37,8 @@ struct LocalRules: Sendable {
             channels.compactMap { $0.issue(of: name) },
             waits, reported(.expiryFailed, .fileMissing, .certificateExpiring, .diskLow),
             standbys, backup,
+            // A failed disk explains whatever clients experience.
+            isAble ? facts.clients.issues(of: name, at: facts.now) : [],
         ]
         // Without the centre, the newest release is not known.
         return ServerHealth(

@@ -76,7 +76,7 @@ extension HealthIssue.Code {
     /// Whether the server cannot store records.
     var stopsWrites: Bool { self == .diskFull || self == .diskStalled || self == .diskReadOnly }
 
-    /// The check that fails; nil for connectors, discovery and the results of a diagnosis.
+    /// The check that fails; nil for clients, connectors, discovery and the results of a diagnosis.
     package var check: HealthCheck? {
         switch self {
         case .away, .suspect, .linkBlocked, .centreUnreachable, .noPeers, .seedSilent, .siteVacant,
@@ -95,6 +95,9 @@ extension HealthIssue.Code {
             .databaseRebuilt, .notesCorrupt, .expiryFailed, .fileMissing, .standbyMissing:
             .disk
         case .versionIncompatible, .unknownTrouble: .version
+        case .urlFailing, .requestsRefused, .requestsSlow, .restarting, .tokenExpiring,
+            .settingsInvalid:
+            nil
         case .multicastDisabled, .multicastBlocked, .noInterface, .interfaceMissing,
             .beaconSendFailed, .beaconUnreachable, .hostRejected, .inSync, .relayed, .left,
             .dialFailed, .notDialled, .noGrant, .noReplica, .policyUnknown, .connectorStopped,

@@ -97,6 +97,7 @@ public final class MeshNode: Sendable {
 
     package var configuration: MeshConfiguration { parts.configuration }
     package var tlsDirectory: TLSDirectory { TLSDirectory(surveyor: parts.surveyor) }
+    package var clients: ClientMonitor { parts.clients }
     package var meshName: String { parts.store.identity.root.name }
 
     /// This node's certificate, with its current groups.

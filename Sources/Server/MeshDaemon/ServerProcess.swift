@@ -49,6 +49,7 @@ struct ServerProcess {
 
     private func serve(ready: @escaping @Sendable () -> Void) async throws {
         let logger = Logger(label: "mesh")
+        let files: SettingsWatch = SettingsWatch(source: source, settings: settings)
         let inherited: Result<OpenSockets, any Error> = Result { try OpenSockets() }
         try settings.store.removeIfDeparted(settings.mesh, logger: logger)
         let key = try await Unlocking.key(
@@ -79,7 +80,11 @@ struct ServerProcess {
         let reloading =
             Self.isReloadable
             ? Task { [source] in await Self.hearReloads(of: node, logger, source) } : nil
+        let checking: Task<Void, Never> = Task(executorPreference: node.disk.readers) {
+            await files.run(reportingTo: node.clients)
+        }
         defer {
+            checking.cancel()
             watch?.cancel()
             reloading?.cancel()
         }

@@ -18,6 +18,7 @@ final class APIHandler: RequestHandler {
         var headers: Fields = [:]
         /// The client, if the response may be cached.
         var client: Access?
+        var observer: ClientObserver
     }
 
     let disk: DiskAccess
@@ -29,11 +30,13 @@ final class APIHandler: RequestHandler {
     let limits: APILimits
     let meter: RequestMeter
     let resources: Resources
+    let clients: ClientMonitor
 
     init(
         disk: DiskAccess, content: ContentService, activity: ActivityService, gate: Gatekeeper,
-        audience: Audience, limits: APILimits, resources: Resources
+        audience: Audience, limits: APILimits, resources: Resources, clients: ClientMonitor
     ) {
+        self.clients = clients
         (self.disk, self.content, self.activity) = (disk, content, activity)
         (self.gate, self.audience, self.limits) = (gate, audience, limits)
         (self.resources, configuration, meter) = (resources, gate.configuration, resources.meter)
@@ -47,21 +50,25 @@ final class APIHandler: RequestHandler {
         let mayCache: Bool =
             request.isReplayable && audience != .operators && !resources.isPartitioned
         let stamp: AccessStamp? = mayCache ? gate.tokens.stamp : nil
-        var findings = Findings()
+        var findings = Findings(observer: ClientObserver(monitor: clients))
+        var admission: Admission
         do {
             findings.headers = try gate.crossOriginFields(request)
             let verdict = try verdict(request, findings: &findings)
-            var admission = Admission(verdict, headers: findings.headers)
+            admission = Admission(verdict, headers: findings.headers)
             // The warning about a site ends when its first server joins, which no stamp covers.
             if let stamp, let client = findings.client, !findings.headers.has(.warning),
                 gate.isRepeatable(client, for: request)
             {
                 admission.readmits = { self.readmits($0, as: client, under: stamp) }
             }
-            return admission
         } catch {
-            return Admission(.respond(Response(error: error)), headers: findings.headers)
+            admission = Admission(.respond(Response(error: error)), headers: findings.headers)
         }
+        if audience == .apps || audience == .content {
+            admission.observer = findings.observer.observe
+        }
+        return admission
     }
 
     /// A request that fails here takes the ordinary path, which counts and words any refusal.
@@ -70,6 +77,7 @@ final class APIHandler: RequestHandler {
             !resources.isPartitioned, limits.rate.admits(peer, as: client)
         else { return false }
         meter.noteCacheHit()
+        ClientObserver(monitor: clients, access: client).observeCacheHit(of: peer)
         return true
     }
 
@@ -118,7 +126,7 @@ final class APIHandler: RequestHandler {
                 try countRequest(request, of: .nobody)
                 return .respond(response)
             }
-            findings.client = try viewer(of: request)
+            findings.client = try viewer(of: request, for: &findings.observer)
             let answer = try ContentFileResource(content: content).get(request)
             if case .now(let response) = answer { return .respond(response) }
             let memory = Claim(on: limits.bodies, for: Access.nobody.owner)
@@ -146,7 +154,7 @@ final class APIHandler: RequestHandler {
             return .respond(
                 Response(status: .temporaryRedirect, headers: [.location: api + request.path]))
         }
-        let access = try authenticate(request)
+        let access = try authenticate(request, for: &findings.observer)
         if let warning = try resources.sites.warning(about: request.parameter("site")) {
             findings.headers[.warning] = warning
         }
@@ -207,10 +215,18 @@ final class APIHandler: RequestHandler {
     }
 
     /// Failed attempts count towards the rate of the host's anonymous client.
-    private func authenticate(_ request: Request, isForDisplay: Bool = false) throws -> Access {
-        do { return try gate.access(request, isForDisplay: isForDisplay) } catch let problem
-            as Problem
-        {
+    private func authenticate(
+        _ request: Request, for observer: inout ClientObserver, isForDisplay: Bool = false
+    ) throws -> Access {
+        do {
+            observer.access = try gate.access(request, isForDisplay: isForDisplay)
+            return observer.access
+        } catch var problem as Problem {
+            if problem == .unauthorised, let secret = Gatekeeper.secret(of: request) {
+                let refusal = try gate.tokens.refusal(of: secret)
+                observer.rejected = refusal.caller
+                if refusal.hasExpired { problem = .tokenExpired }
+            }
             try countRequest(request, of: .nobody)
             throw problem
         }
@@ -231,7 +247,7 @@ final class APIHandler: RequestHandler {
     /// Admits a request for published content.
     ///
     /// - Returns: the client, or nil for a pass, whose expiry a cached response would outlast.
-    private func viewer(of request: Request) throws -> Access? {
+    private func viewer(of request: Request, for observer: inout ClientObserver) throws -> Access? {
         if configuration.contentOpen {
             try gate.checkHost(request)
             try countRequest(request, of: .nobody)
@@ -244,7 +260,7 @@ final class APIHandler: RequestHandler {
             return nil
         }
         // Pages of any origin may display published content.
-        let access = try authenticate(request, isForDisplay: true)
+        let access = try authenticate(request, for: &observer, isForDisplay: true)
         try countRequest(request, of: access)
         guard access.mayRead("_content") else {
             throw Problem.forbidden("the token does not allow _content")

@@ -15,6 +15,8 @@ internal import NIOCore
 public struct APIConfiguration: Sendable {
     /// `host:port` for local apps; nil for none.
     public var listen: String? = "127.0.0.1:7373"
+    /// Whether the operator has chosen `listen`, so that loopback is no oversight.
+    package var isListenExplicit: Bool = false
     /// The admin socket's path.
     public var adminSocket: String
     /// Names of this host that requests may use, besides addresses and `localhost`.
@@ -143,6 +145,10 @@ public struct APIServer: Sendable {
                 siteDirectory: node.siteDirectory, offer: node.makeServiceOffer(),
                 mesh: node.configuration, configuration: configuration)
             tasks.addTask(executorPreference: node.disk.readers) { await endpoints.tell() }
+            let urls: URLCheck = URLCheck(own: endpoints.own, site: node.siteDirectory, tls: tls)
+            tasks.addTask(executorPreference: node.disk.readers) {
+                await urls.run(reportingTo: node.clients)
+            }
             if let renewable {
                 tasks.addTask { await remind(of: renewable.tls) }
                 tasks.addTask(executorPreference: node.disk.readers) {
@@ -225,7 +231,7 @@ public struct APIServer: Sendable {
             gate: Gatekeeper(
                 tokens: node.trust.tokens, siteDirectory: node.siteDirectory,
                 isAdminSocket: face == .operators, configuration: configuration),
-            audience: face, limits: limits, resources: resources)
+            audience: face, limits: limits, resources: resources, clients: node.clients)
         if face == .operators {
             let forwarding = Forwarding(resources: resources)
             node.partitions.serve(Forwarding.topic) { try await forwarding.serve($0) }

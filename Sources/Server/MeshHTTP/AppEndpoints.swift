@@ -28,7 +28,7 @@ struct AppEndpoints: Sendable {
         await offer.end()
     }
 
-    private var own: OwnAddresses {
+    var own: OwnAddresses {
         OwnAddresses(configuration: configuration, shared: mesh.siteAddress)
     }
 

@@ -26,7 +26,7 @@ struct OwnAddresses: Sendable {
     }
 
     /// Whether other hosts can use an address as it stands.
-    private static func isReachable(_ address: String) -> Bool {
+    static func isReachable(_ address: String) -> Bool {
         !Connections.isLoopback(address) && address != "localhost"
             && !address.lowercased().hasPrefix("fe80:")
     }

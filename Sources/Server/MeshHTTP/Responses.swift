@@ -84,6 +84,7 @@ extension Response {
         self.init(
             status: HTTPResponseStatus(statusCode: problem.status), headers: headers,
             body: .bytes(ByteBuffer(bytes: (try? MeshJSON.encode(problem)) ?? Data())))
+        errorCode = problem.code
     }
 }
 

@@ -36,6 +36,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private let peer: Peer
     private var context: ChannelHandlerContext?
     private var readmits: Admission.Readmission?
+    private var observer: Admission.Observer?
     /// What the handler adds to any response to the current request.
     private var extraHeaders: Fields = [:]
     private var phase = Phase.idle
@@ -260,6 +261,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private func proceed(_ request: Request, _ admission: Admission, context: ChannelHandlerContext)
     {
         (extraHeaders, readmits) = (admission.headers, admission.readmits)
+        observer = admission.observer
         let expects = request.headers[.expect]?.lowercased() == "100-continue"
         let response: Response
         switch admission.verdict {
@@ -406,6 +408,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
                 encoded, of: response, to: request, readmits: readmits, on: context.eventLoop)
         }
         server.handler.willSend(response.status, requestedAt: idleTimer.lastActive)
+        if let request { observer?(request, response, idleTimer.lastActive) }
         context.write(wrapOutboundOut(encoded.bytes), promise: nil)
         switch encoded.remainder {
         case nil: break

@@ -34,10 +34,14 @@ package struct Admission: Sendable {
     /// so, it counts that request towards the handler's limits.
     package typealias Readmission = @Sendable (Peer) -> Bool
 
+    /// Takes a request, its response, and the time at which its head arrived.
+    package typealias Observer = @Sendable (Request, Response, NIODeadline) -> Void
+
     let verdict: Verdict
     let headers: Fields
     /// Nil keeps the response out of the `ReplayCache`.
     package var readmits: Readmission?
+    package var observer: Observer?
 
     /// - Parameter headers: added to whichever response the request receives.
     package init(_ verdict: Verdict, headers: Fields = [:]) {

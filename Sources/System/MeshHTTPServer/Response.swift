@@ -21,6 +21,10 @@ package struct Response: Sendable {
     package var codedBodies: CodedBodies?
     /// Tells whether the same request would still get this response. See `ReplayCache`.
     package var isCurrent: (@Sendable () -> Bool)?
+    /// The handler's name for the error that it reports.
+    package var errorCode: String?
+    /// Whether the client asked for a wait, so that its delay says nothing about this server.
+    package var hasWaited: Bool = false
 
     package init(status: HTTPResponseStatus, headers: Fields = [:], body: Body = .none) {
         self.status = status

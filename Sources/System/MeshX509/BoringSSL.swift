@@ -31,6 +31,14 @@
             return try encode { i2d_X509(x509, &$0) }
         }
 
+        static func covers(_ host: String, der: [UInt8]) -> Bool {
+            let isCovered: Bool? = try? withCertificate(der) { x509, _ in
+                X509_check_ip_asc(x509, host, 0) == 1
+                    || X509_check_host(x509, host, host.utf8.count, 0, nil) == 1
+            }
+            return isCovered == true
+        }
+
         static func verify(_ der: [UInt8], issuer: [UInt8]) -> Bool {
             let isSigned: Bool? = try? withCertificate(der) { x509, _ in
                 try withCertificate(issuer) { authority, _ in
@@ -126,6 +134,8 @@
         static func firstCertificate(in bytes: [UInt8]) throws -> X509Certificate { throw missing }
 
         static func der(ofPEM pem: [UInt8]) throws -> [UInt8] { throw missing }
+
+        static func covers(_ host: String, der: [UInt8]) -> Bool { false }
 
         static func verify(_ der: [UInt8], issuer: [UInt8]) -> Bool { false }
 

@@ -36,6 +36,11 @@ package struct X509Certificate: Hashable, Sendable {
         return certificates
     }
 
+    /// Whether a certificate is valid for a host name or an IP address.
+    package static func covers(_ host: String, der: [UInt8]) -> Bool {
+        BoringSSL.covers(host, der: der)
+    }
+
     /// Whether the key of `authority` has signed this with ECDSA and SHA-256.
     package func isSigned(by authority: X509Certificate) -> Bool {
         BoringSSL.verify(der, issuer: authority.der)

@@ -44,6 +44,20 @@ private struct DiskBench {
         #expect(bench.watch.stallDuration >= .seconds(60))
     }
 
+    @Test func `four slow syncs in a row make a disk slow until one is prompt`() {
+        var bench = DiskBench()
+        bench.run(seconds: 30, probes: .accepted)
+        for _ in 0..<4 {
+            #expect(bench.watch.slowSync == nil)
+            bench.run(seconds: 3.2, probes: nil)
+            bench.watch.probeFinished(.accepted)
+        }
+        #expect(bench.watch.slowSync == .seconds(3))
+        #expect(bench.watch.condition == .working)
+        bench.run(seconds: 1, probes: .accepted)
+        #expect(bench.watch.slowSync == nil)
+    }
+
     @Test func `a paused or starved process does not blame its disk`() {
         var bench = DiskBench()
         bench.activity.isWriting = true

@@ -44,6 +44,8 @@ package struct DiskWatch: Sendable {
     package static let probeDeadline: Duration = .milliseconds(3500)
     /// How long one write or sync of the database may take while probes complete.
     package static let writeDeadline: Duration = .seconds(20)
+    static let slowSyncTime: Duration = .seconds(2)
+    static let slowSyncsNeeded: Int = 4
     static let probeInterval: Duration = .seconds(1)
     static let idleSyncInterval: Duration = .seconds(30)
     static let maxTickGap: Duration = .milliseconds(500)
@@ -66,6 +68,8 @@ package struct DiskWatch: Sendable {
     private var stalledSince: Duration?
     private var lastFull: Duration?
     private var refusal: Outcome?
+    /// The times of the latest syncs, as long as each was slow.
+    private var slowSyncs: [Duration] = []
 
     /// Starts with a disk that is assumed to work.
     package init() {}
@@ -77,6 +81,11 @@ package struct DiskWatch: Sendable {
 
     /// How long the disk has been stalled; zero if it is not.
     package var stallDuration: Duration { clock - (stalledSince ?? clock) }
+
+    /// How long a sync takes, if several in a row were slow.
+    package var slowSync: Duration? {
+        slowSyncs.count == Self.slowSyncsNeeded ? slowSyncs.min() : nil
+    }
 
     /// Whether the disk was full within the hold time.
     package var isFull: Bool { lastFull.map { clock - $0 < Self.fullHoldTime } ?? false }
@@ -96,7 +105,7 @@ package struct DiskWatch: Sendable {
 
         guard running == nil, clock - probeStarted >= Self.probeInterval else { return nil }
         let needsSync: Bool =
-            activity.isWriting || activity.isReading || stalledSince != nil
+            activity.isWriting || activity.isReading || stalledSince != nil || !slowSyncs.isEmpty
             || clock - syncStarted >= Self.idleSyncInterval
         running = refusal != nil ? .reopen : needsSync ? .sync : .access
         probeStarted = clock
@@ -111,6 +120,11 @@ package struct DiskWatch: Sendable {
         let isPrompt: Bool = clock - probeStarted < Self.probeDeadline
         if running != .access, isPrompt, outcome != .inconclusive, !isWriteOverdue {
             stalledSince = nil
+        }
+        if running == .sync {
+            let time: Duration = clock - probeStarted
+            slowSyncs =
+                time < Self.slowSyncTime ? [] : (slowSyncs + [time]).suffix(Self.slowSyncsNeeded)
         }
         if running == .reopen, outcome == .accepted { needsRestart = true }
         running = nil

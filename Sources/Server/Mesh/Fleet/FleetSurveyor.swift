@@ -19,4 +19,5 @@ struct HealthSurveyor: Sendable {
     let notesFailure: StoreError?
     let directory: String
     let clock: NodeClock
+    let clients: ClientMonitor
 }

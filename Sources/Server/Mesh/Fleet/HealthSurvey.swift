@@ -83,6 +83,7 @@ struct HealthSurvey: Sendable {
         facts.isStockStranded = stored.stock.isStranded
         facts.obstacle = surveyor.monitor.obstacle
         facts.directory = surveyor.directory
+        facts.clients = surveyor.clients.facts
         facts.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
         facts.corruptRecords = isRepairOver(surveyor, snapshot) ? 0 : stored.corruptRecords
         facts.rebuilds = surveyor.journal.warnings

@@ -52,6 +52,18 @@ struct HealthText {
             "\(subject) answers UDP, but\(text(.servers, " ")) cannot connect to its TCP port\(port)"
         case .stockStranded:
             "\(subject) cannot sell some stock with a floor: its holder is unreachable, failing or catching up"
+        case .urlFailing:
+            "clients cannot use \(subject)\(text(.address, " at ")): \(urlFault.cause)"
+        case .requestsRefused: "\(subject) refuses \(requests)\(text(.cause, ": "))"
+        case .requestsSlow where issue.text(.cause) == "disk":
+            "the disk of \(subject) is slow\(age(": each write waits at least "))"
+        case .requestsSlow: "\(subject) takes seconds to answer \(requests)"
+        case .restarting:
+            "\(subject) keeps restarting: it crashed or was killed three times\(age(" in "))"
+        case .tokenExpiring:
+            "the token\(text(.token, " ")), which clients of \(subject) use, expires\(age(" in "))"
+                + (issue.number(.count).flatMap { $0 > 1 ? "; \($0) tokens are due" : nil } ?? "")
+        case .settingsInvalid: "\(subject) would not start with the settings on its disk\(reason)"
         case .siteVacant: "\(subject) was revoked, so its site has no server"
         case .contentBehind:
             "\(subject) is behind with\(release) and serves \(issue.text(.active) ?? "nothing")\(reason)"
@@ -153,6 +165,13 @@ struct HealthText {
         case .silent, .notReady, .issuesOmitted: "run: meshctl ask \(subject) status"
         case .linkBlocked: "allow incoming TCP\(port) in the firewall of \(subject)"
         case .stockStranded: "run: meshctl rights status \(siteOption)"
+        case .urlFailing: urlFault.advice
+        case .requestsRefused: refusalAdvice
+        case .requestsSlow: "check the load on its host, and its disk with 'iostat -x' and smartctl"
+        case .restarting:
+            "check its memory limit and power supply, and run 'journalctl -u holdfast' on it"
+        case .tokenExpiring: tokenAdvice
+        case .settingsInvalid: "run 'meshd --check' on it, and correct that before it restarts"
         case .siteVacant: "join a new server there; otherwise this notice ends after 30 days"
         case .contentBehind, .contentFailed:
             "run: meshctl content status\(text(.channel, " "))"
@@ -223,6 +242,53 @@ struct HealthText {
         case .certificateRefused: "join that server again with a ticket of this mesh"
         case .ownAddress: "remove the address from this server's seeds"
         default: "check that meshd is running there and that no firewall blocks the TCP port"
+        }
+    }
+
+    // MARK: Clients
+
+    private var requests: String {
+        let share: String? = issue.number(.percent).map {
+            "\($0) % of the \(issue.text(.reason) ?? "requests")"
+        }
+        return (share ?? "most clients") + text(.token, " with the token ")
+            + text(.namespace, ", such as in ")
+    }
+
+    private var tokenAdvice: String {
+        "give the clients a new token from 'meshctl token create \(siteOption)', and revoke the old one"
+    }
+
+    private var refusalAdvice: String {
+        switch text(.cause, "") {
+        case "token_expired", "token_revoked", "unauthorised": tokenAdvice
+        case "forbidden":
+            "compare the grants in 'meshctl token list \(siteOption)' with the application's needs"
+        case "needs_index": "create the index that the response names, with 'meshctl index create'"
+        case "schema_violated": "correct the application, or the schema with 'meshctl schema'"
+        case "unknown_namespace": "correct the application, or run: meshctl namespace create"
+        case "host_refused": "add the name that the clients use to http.hosts"
+        case let code:
+            "see the response in the application's log"
+                + (ErrorCode(rawValue: code).map { " (\($0.entry.meaning))" } ?? "")
+        }
+    }
+
+    private var urlFault: (cause: String, advice: String) {
+        switch text(.cause, "") {
+        case "loopback":
+            (
+                "it replaces a server of a site that serves the LAN, but listens only on loopback",
+                "give it the site's settings and a TLS certificate, or set http.listen to confirm loopback"
+            )
+        case "certificate":
+            (
+                "its TLS certificate lacks that name or address",
+                "issue one with 'meshctl site certificate --host', or set http.urls to a name that it has"
+            )
+        case "host_refused": ("it refuses that host name", "add the name to http.hosts")
+        case "scheme": ("the scheme does not match its TLS settings", "correct http.urls")
+        default: ("it is not listening there", "check http.urls, http.listen and its firewall")
         }
     }
 

@@ -40,6 +40,15 @@ package struct SiteDirectory: Sendable {
         try SiteAddresses(store: store).all().values.flatMap(\.urls)
     }
 
+    /// Whether this server has taken the name of an earlier one.
+    package func isReplacement() throws -> Bool {
+        let own: Certificate = store.identity.certificate
+        return try store.certificates.latest().contains {
+            $0.ticket.site == own.ticket.site && $0.ticket.node == own.ticket.node
+                && $0.ticket.serial.lexicographicallyPrecedes(own.ticket.serial)
+        }
+    }
+
     /// Publishes this server's URLs to its site, unless they are unchanged.
     package func publish(_ urls: [String]) async throws {
         try await SiteAddresses(store: store).advertise(AppAddresses(urls))

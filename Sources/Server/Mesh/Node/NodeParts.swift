@@ -29,6 +29,7 @@ final class NodeParts: Sendable {
     let lifecycle: Lifecycle
     let identity: IdentityUpdater
     let disk: DiskMonitor
+    let clients: ClientMonitor
     let content: ContentLane
     let queryEngine: QueryEngine
     let surveyor: FleetSurveyor
@@ -60,6 +61,7 @@ final class NodeParts: Sendable {
         disk = DiskMonitor(store: store, directory: configuration.directory, logger: logger) {
             [engine] in engine.post(.host($0))
         }
+        clients = ClientMonitor(store: store, disk: disk, clock: clock)
         content = try ContentLane(
             store: store, settings: configuration.content, logger: logger,
             around: ContentLane.Surroundings(
@@ -78,7 +80,8 @@ final class NodeParts: Sendable {
         fleet = FleetService(
             surveyor: HealthSurveyor(
                 fleet: surveyor, monitor: health, journal: storage.journal,
-                notesFailure: storage.notesFailure, directory: directory, clock: clock),
+                notesFailure: storage.notesFailure, directory: directory, clock: clock,
+                clients: clients),
             readiness: readiness)
         partitions = PartitionService(
             store: store, surveyor: surveyor,

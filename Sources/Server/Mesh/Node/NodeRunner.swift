@@ -40,6 +40,9 @@ struct NodeRunner: Sendable {
         if let expulsion = RotationExpulsion.find(in: store) {
             logger.log(.revoked, "The server \(expulsion.description)")
         }
+        updateStartLog {
+            parts.clients.note(starts: try $0.append(UInt32(clamping: store.milliseconds / 1000)))
+        }
         await parts.content.open()
         let network: NodeNetwork = try await listen()
         await withTaskGroup(of: Void.self) { tasks in
@@ -61,8 +64,16 @@ struct NodeRunner: Sendable {
             tasks.cancelAll()
             parts.engine.close()
         }
+        if parts.lifecycle.failure == nil { updateStartLog { try $0.clear() } }
         await shutDown(network)
         if let error = parts.lifecycle.failure { throw error }
+    }
+
+    private func updateStartLog(_ update: (StartLog) throws -> Void) {
+        guard store.suspension == nil else { return }
+        store.attempt("update the list of starts") {
+            try update(StartLog(in: configuration.dataDirectory))
+        }
     }
 
     private func handOverRights(on loop: any EventLoop) async {
@@ -174,6 +185,7 @@ struct NodeRunner: Sendable {
         tasks.addTask(executorPreference: readers) { await collector.run() }
         tasks.addTask(executorPreference: readers) { await parts.queryEngine.live.update(index) }
         tasks.addTask(executorPreference: readers) { await housekeeper.run() }
+        tasks.addTask(executorPreference: readers) { await parts.clients.run() }
         tasks.addTask(executorPreference: readers) { await retention.run() }
         tasks.addTask(executorPreference: readers) { await expiry.run(timedBy: parts.group.next()) }
         tasks.addTask(executorPreference: readers) { await storageMonitor.run() }

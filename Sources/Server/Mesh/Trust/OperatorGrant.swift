@@ -22,6 +22,9 @@ extension AppToken {
         grants.lazy.filter { $0.covers(OperatorGrant.namespace, []) }.map(\.right).max()
     }
 
+    /// Whether an application uses it, rather than a person at the console.
+    package var isOfApp: Bool { operatorRight == nil && SessionMark(of: self) == nil }
+
     /// The token's grants, with those that an operator grant implies.
     var effectiveGrants: [AppGrant] {
         operatorRight == nil ? grants : grants + OperatorGrant.implied

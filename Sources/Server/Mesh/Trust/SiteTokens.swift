@@ -15,17 +15,26 @@ struct SiteTokens {
     /// The tokens of this server's own site, cached until one of them changes.
     private final class Cached: Sendable {
         let tokens: [Entry]
+        /// The names of revoked tokens of applications, by their hashes.
+        let revoked: [Digest: String]
+        /// When each token was issued, by its key, in milliseconds since 1970.
+        let issued: [String: UInt64]
         /// It includes expired and revoked tokens.
         let recordCount: Int
         /// Authors whose certificate covers this server's grants. Certificates only accumulate.
         let trustedAuthors: Mutex<Set<NodeID>> = Mutex([])
 
-        init(_ unrevoked: [Entry], recordCount: Int) {
+        init(
+            _ unrevoked: [Entry], revoked: [Digest: String], issued: [String: UInt64],
+            recordCount: Int
+        ) {
             // A session ends with its parent, even if the revoking server never saw the session.
             let keys: Set<String> = Set(unrevoked.map { $0.token.key })
             tokens = unrevoked.filter { entry in
                 SessionMark(of: entry.token)?.parentKey.map { keys.contains($0) } ?? true
             }
+            self.revoked = revoked
+            self.issued = issued
             self.recordCount = recordCount
         }
     }
@@ -59,12 +68,16 @@ struct SiteTokens {
         let scope = Self.scope(of: site)
         return try store.read { snapshot in
             var entries: [AppTokens.Entry] = []
+            var revoked: [Digest: String] = [:]
+            var issued: [String: UInt64] = [:]
             var after = AppToken.prefix
             while entries.count < Self.recordsMax {
                 let page = try snapshot.states(
                     in: scope, from: after, including: false, limit: 256
                 ).prefix { $0.key.starts(with: AppToken.prefix) }
                 for (key, versions) in page {
+                    issued[String(decoding: key, as: UTF8.self)] =
+                        versions.first?.0.record.stamp.milliseconds
                     entries += versions.compactMap { held, _ in
                         held.record.key.utf8 == key
                             ? (held.dot.author.node, held.record.key, held.record.body) : nil
@@ -78,10 +91,14 @@ struct SiteTokens {
             }
             let unrevoked: AppTokens = try AppTokens(entries) { token in
                 let key = KeyName(scope: scope, key: try RecordKey(token.revocationKey))
-                return try store.permanent.revokes(token, in: scope)
+                let isRevoked: Bool =
+                    try store.permanent.revokes(token, in: scope)
                     || !snapshot.versions(of: key).isEmpty
+                if isRevoked, token.isOfApp { revoked[token.hash] = token.name }
+                return isRevoked
             }
-            return Cached(unrevoked.all, recordCount: entries.count)
+            return Cached(
+                unrevoked.all, revoked: revoked, issued: issued, recordCount: entries.count)
         }
     }
 
@@ -101,6 +118,26 @@ struct SiteTokens {
             return nil
         }
         return found.token
+    }
+
+    /// The unrevoked tokens of this site's applications.
+    func ofApps() throws -> [(token: AppToken, issued: UInt64)] {
+        let cached: Cached = try cached()
+        return cached.tokens.filter(\.token.isOfApp).map {
+            ($0.token, cached.issued[$0.token.key] ?? 0)
+        }
+    }
+
+    /// Finds out who has presented a secret that was refused.
+    func refusal(of secret: String) throws -> (caller: ClientMonitor.Caller, hasExpired: Bool) {
+        let hash: Digest = Blake2b.hash(Array(secret.utf8))
+        let cached: Cached = try cached()
+        if let name = cached.revoked[hash] { return (.revoked(name), false) }
+        let found: Entry? = cached.tokens.first { Sodium.equal($0.token.hash.array, hash.array) }
+        guard let token = found?.token, !token.stands(at: store.milliseconds) else {
+            return (.stranger, false)
+        }
+        return (token.isOfApp ? .expired(token.name) : .stranger, true)
     }
 
     /// A token grants no more than the server that created it has. Otherwise an ordinary server at

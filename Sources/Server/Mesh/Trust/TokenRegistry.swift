@@ -30,6 +30,13 @@ package struct TokenRegistry: Sendable {
         return token
     }
 
+    /// Finds out who has presented a secret that was refused.
+    package func refusal(of secret: String) throws -> (
+        caller: ClientMonitor.Caller, hasExpired: Bool
+    ) {
+        try SiteTokens(store: store).refusal(of: secret)
+    }
+
     /// The seconds until a token expires; nil if it never does.
     package func remainingSeconds(of token: AppToken) -> UInt64? {
         token.expires == 0 ? nil : (token.expires - min(token.expires, store.milliseconds)) / 1000

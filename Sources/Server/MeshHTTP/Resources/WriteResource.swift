@@ -147,7 +147,14 @@ final class WriteResource: Sendable {
         _ write: PreparedWrite, respond: @escaping @Sendable (MeshWriteResult) -> Response
     ) -> Answer {
         .callback { [self] reply in
-            writer.submit(write) { result in reply { respond(try result.get()) } }
+            writer.submit(write) { result in
+                reply {
+                    let written: MeshWriteResult = try result.get()
+                    var response: Response = respond(written)
+                    response.hasWaited = written.acknowledgement.level != .local
+                    return response
+                }
+            }
         }
     }
 

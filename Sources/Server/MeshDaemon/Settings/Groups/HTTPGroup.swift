@@ -79,6 +79,7 @@ enum HTTPGroup: SettingGroup {
 
     static func finish(_ settings: inout Settings) throws {
         let given: Set<String> = settings.explicit
+        settings.api.isListenExplicit = given.contains("http.listen")
         guard given.contains("http.tls.certificate") == given.contains("http.tls.key") else {
             throw SettingsError(
                 description: "http.tls.certificate and http.tls.key must be set together")

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// What the clients of this server experience, or will after its next start.
+package struct ClientFacts: Sendable {
+    /// The recent requests.
+    package var requests: RequestWatch = RequestWatch()
+    /// The valid tokens that expire.
+    package var tokens: [(name: String, lifetime: Duration, remaining: Duration)] = []
+    /// Whether the site has a valid token with which an application can write.
+    package var canTokensWrite: Bool = true
+    /// An advertised URL that does not work.
+    package var failingURL: (url: String, cause: String)?
+    /// How long a sync takes, while the disk is slow.
+    package var slowSync: Duration?
+    /// When the server was started since its last orderly stop, in seconds since 1970.
+    package var starts: [UInt32] = []
+    /// Where the settings on disk are wrong.
+    package var settingsError: String?
+
+    /// This many starts enclose the three crashes that make a loop.
+    package static let startsNeeded: Int = 4
+    private static let crashLoopSeconds: UInt32 = 6 * 3600
+    private static let expiryWarning: Duration = .seconds(30 * 86_400)
+
+    /// Describes a server without clients.
+    package init() {}
+
+    /// - Parameter now: the time on a clock that started with the server.
+    func issues(of server: String, at now: Instant) -> [HealthIssue] {
+        var traffic: [HealthIssue] = requests.issues(of: server, canTokensWrite: canTokensWrite)
+        if let slowSync {
+            traffic.removeAll { $0.code == .requestsSlow }
+            traffic.append(
+                HealthIssue(
+                    .requestsSlow, server,
+                    with: [.cause: .text("disk"), .seconds: .seconds(slowSync)]))
+        }
+        let url: HealthIssue? = failingURL.map {
+            HealthIssue(.urlFailing, server, with: [.address: .text($0), .cause: .text($1)])
+        }
+        let settings: HealthIssue? = settingsError.map {
+            HealthIssue(.settingsInvalid, server, with: [.reason: .text($0)])
+        }
+        return [crashLoop(of: server, at: now), url].compactMap { $0 } + traffic
+            + [settings, expiry(at: server, now: now)].compactMap { $0 }
+    }
+
+    /// A loop has ended once the server has run for as long as its last two runs together.
+    private func crashLoop(of server: String, at now: Instant) -> HealthIssue? {
+        guard starts.count >= Self.startsNeeded else { return nil }
+        let span: UInt32 = starts[starts.count - 1] &- starts[starts.count - 3]
+        guard span <= Self.crashLoopSeconds, now.nanoseconds / 1_000_000_000 < span else {
+            return nil
+        }
+        return HealthIssue(.restarting, server, with: [.seconds: .count(span)])
+    }
+
+    /// Only a use within the warning period counts, so a timely rotation raises nothing.
+    private func expiry(at server: String, now: Instant) -> HealthIssue? {
+        let due = tokens.filter { name, lifetime, remaining in
+            guard let used: Instant = requests.tokens[name] else { return false }
+            return remaining + now.since(used) < min(Self.expiryWarning, lifetime / 3)
+        }
+        return due.min { $0.remaining < $1.remaining }.map {
+            HealthIssue(
+                .tokenExpiring, server,
+                with: [
+                    .token: .text($0.name), .seconds: .seconds($0.remaining),
+                    .count: .count(due.count),
+                ])
+        }
+    }
+}

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The requests of applications during a few seconds.
+package struct RequestTally: Sendable {
+    /// The reads or the writes of one client.
+    package struct Flow: Hashable, Sendable {
+        /// The token's name; empty for a local client without one, and nil for a stranger.
+        let token: String?
+        let isWrite: Bool
+
+        /// A stranger's reads and writes are one flow.
+        package init(token: String?, isWrite: Bool) {
+            self.token = token
+            self.isWrite = isWrite && token != nil
+        }
+    }
+
+    struct Sender: Hashable {
+        let flow: Flow
+        let host: String
+    }
+
+    struct Fault: Hashable {
+        let flow: Flow
+        /// Nil stands for a slow response.
+        let cause: String?
+    }
+
+    struct Failures {
+        var count: Int = 0
+        var hosts: Set<String> = []
+        var token: String?
+        var namespace: String?
+    }
+
+    /// A full table is a sample: it counts on for the entries that it has.
+    static let entriesMax: Int = 1024
+
+    private(set) var requests: [Sender: Int] = [:]
+    private(set) var failures: [Fault: Failures] = [:]
+
+    /// Starts empty.
+    package init() {}
+
+    /// Counts a request with any outcome. Strangers cannot fill the table.
+    package mutating func count(_ flow: Flow, from host: String) {
+        let sender: Sender = Sender(flow: flow, host: flow.token == nil ? "" : host)
+        guard requests.count < Self.entriesMax || requests[sender] != nil else { return }
+        requests[sender, default: 0] += 1
+    }
+
+    /// Notes that a counted request was refused or, without a cause, slow.
+    package mutating func fail(
+        _ flow: Flow, from host: String, cause: String?, token: String?, namespace: String?
+    ) {
+        let fault: Fault = Fault(flow: flow, cause: cause)
+        guard flow.token == nil || requests[Sender(flow: flow, host: host)] != nil else { return }
+        var entry: Failures = failures.removeValue(forKey: fault) ?? Failures()
+        entry.count += 1
+        if entry.hosts.count < Self.entriesMax { entry.hosts.insert(host) }
+        entry.token = token
+        entry.namespace = namespace
+        if failures.count < Self.entriesMax { failures[fault] = entry }
+    }
+}

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+internal import MeshHealth
+internal import MeshReplication
+internal import MeshStore
+internal import Synchronization
+
+/// Collects `ClientFacts` from the API, the daemon and the store.
+package final class ClientMonitor: Sendable {
+    /// The sender of a request.
+    package enum Caller: Sendable {
+        case stranger, local
+        case token(String)
+        case expired(String)
+        case revoked(String)
+
+        fileprivate func flow(isWrite: Bool) -> RequestTally.Flow {
+            switch self {
+            case .stranger, .revoked: RequestTally.Flow(token: nil, isWrite: isWrite)
+            case .local: RequestTally.Flow(token: "", isWrite: isWrite)
+            case .token(let name), .expired(let name):
+                RequestTally.Flow(token: name, isWrite: isWrite)
+            }
+        }
+    }
+
+    /// The error code of a refusal, or nil for a slow response, and the request's namespace.
+    package typealias Failure = (code: String?, namespace: String?)
+
+    package static let slowNanoseconds: Int64 = RequestWatch.slowResponse.nanoseconds
+
+    private let store: Store
+    private let disk: DiskMonitor
+    private let clock: NodeClock
+    private let tally: Mutex<RequestTally> = Mutex(RequestTally())
+    private let state: Mutex<ClientFacts> = Mutex(ClientFacts())
+
+    init(store: Store, disk: DiskMonitor, clock: NodeClock) {
+        self.store = store
+        self.disk = disk
+        self.clock = clock
+    }
+
+    var facts: ClientFacts {
+        var facts: ClientFacts = state.withLock { $0 }
+        facts.slowSync = disk.watch.slowSync
+        return facts
+    }
+
+    /// Whether the host has a fault with an issue of its own, which makes other things fail too.
+    package var isHostFailing: Bool {
+        store.suspension != nil || disk.watch.isFull || disk.lacksDescriptors
+    }
+
+    package func count(_ caller: Caller, at host: String, isWrite: Bool, failure: Failure?) {
+        let flow: RequestTally.Flow = caller.flow(isWrite: isWrite)
+        tally.withLock { tally in
+            tally.count(flow, from: host)
+            guard let failure else { return }
+            let found: (cause: String?, token: String?) =
+                switch caller {
+                case .stranger, .local: (failure.code, nil)
+                case .token(let name): (failure.code, name)
+                case .expired(let name): ("token_expired", name)
+                case .revoked(let name): ("token_revoked", name)
+                }
+            tally.fail(
+                flow, from: host, cause: found.cause, token: found.token,
+                namespace: failure.namespace)
+        }
+    }
+
+    package func note(failingURL: (url: String, cause: String)?) {
+        state.withLock { $0.failingURL = failingURL }
+    }
+
+    /// The text leaves this host, so it must not quote the settings.
+    package func note(settingsError: String?) {
+        state.withLock { $0.settingsError = settingsError }
+    }
+
+    func note(starts: [UInt32]) { state.withLock { $0.starts = starts } }
+
+    /// Runs until the task is cancelled. Blocks on the disk.
+    func run() async {
+        while (try? await Task.sleep(for: RequestWatch.interval)) != nil {
+            let ended: RequestTally = tally.withLock { exchange(&$0, with: RequestTally()) }
+            let isExplained: Bool = isHostFailing
+            state.withLock { $0.requests.add(isExplained ? RequestTally() : ended, at: clock.now) }
+            if !isExplained { store.attempt("read the expiry of tokens") { try readTokens() } }
+        }
+    }
+
+    private func readTokens() throws {
+        let tokens: [(token: AppToken, issued: UInt64)] = try SiteTokens(store: store).ofApps()
+        let now: UInt64 = store.milliseconds
+        state.withLock { facts in
+            facts.canTokensWrite = tokens.contains { token, _ in
+                token.stands(at: now) && token.grants.contains { $0.right != .read }
+            }
+            facts.tokens = tokens.filter { $0.token.expires > now }.map { token, issued in
+                let end: Duration = .milliseconds(token.expires)
+                return (token.name, end - .milliseconds(issued), end - .milliseconds(now))
+            }
+        }
+    }
+}

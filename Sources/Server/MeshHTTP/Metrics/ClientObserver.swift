@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshAPI
+internal import MeshCore
+internal import MeshHTTPServer
+internal import MeshReplication
+internal import NIOCore
+internal import NIOHTTP1
+
+/// Tells the `ClientMonitor` how the requests of applications end.
+struct ClientObserver: Sendable {
+    /// A working application expects these.
+    private static let ordinary: Set<ErrorCode?> = [
+        .notFound, .unknownContent, .exists, .floor, .ambiguous, .preconditionFailed, .cursorGone,
+        // These have a health issue of their own.
+        .revoked, .leaving, .diskFull,
+    ]
+    private static let interactive: Set<Substring> = ["records", "batch", "query"]
+    private static let bulk: Set<Substring> = ["files", "changes", "statements", "sql"]
+    private static let bulkBytes: Int = 16 << 10
+
+    let monitor: ClientMonitor
+    var access: Access = .nobody
+    /// Who sent the request if it was not authenticated.
+    var rejected: ClientMonitor.Caller = .stranger
+
+    private var caller: ClientMonitor.Caller {
+        switch access {
+        case .token(let token): .token(token.name)
+        case .local, .admin: .local
+        case .nobody: rejected
+        }
+    }
+
+    func observeCacheHit(of peer: Peer) {
+        if case .nobody = access { return }
+        monitor.count(caller, at: peer.address ?? "", isWrite: false, failure: nil)
+    }
+
+    func observe(_ request: Request, _ response: Response, since start: NIODeadline) {
+        let isSlow: Bool = (.now() - start).nanoseconds >= ClientMonitor.slowNanoseconds
+        let failure: ClientMonitor.Failure? =
+            isSlow || response.errorCode != nil ? failure(of: request, response) : nil
+        if case .nobody = access, failure == nil { return }
+        let isWrite: Bool =
+            switch request.method {
+            case .GET, .HEAD: false
+            case .POST: request.path == "/v1/batch" || request.path.hasPrefix("/v1/records/")
+            default: true
+            }
+        monitor.count(caller, at: request.peer.address ?? "", isWrite: isWrite, failure: failure)
+    }
+
+    private func failure(of request: Request, _ response: Response) -> ClientMonitor.Failure? {
+        if case .token(let token) = access, !token.isOfApp { return nil }
+        let path: [Substring] = request.path.split(separator: "/", maxSplits: 3)
+        guard path.count > 1, path.last != "dry-run" else { return nil }
+        let isInteractive: Bool = path[0] == "v1" && Self.interactive.contains(path[1])
+        if let code = response.errorCode {
+            guard isInteractive || path[0] == "content" || Self.bulk.contains(path[1]),
+                !Self.ordinary.contains(ErrorCode(rawValue: code))
+            else { return nil }
+        } else {
+            guard isInteractive, !response.hasWaited, request.body.count < Self.bulkBytes,
+                request.parameter("ack") ?? "local" == "local"
+            else { return nil }
+        }
+        let name: String =
+            isInteractive && access != .nobody && path.count > 2 ? String(path[2]) : ""
+        return (response.errorCode, Name.isValid(name) ? name : nil)
+    }
+}

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshAPI
+internal import MeshCore
+internal import MeshHTTPServer
+internal import MeshTLS
+internal import MeshX509
+internal import NIOCore
+internal import NIOPosix
+
+/// Tries the advertised URLs. It resolves no name and connects only to this host's addresses.
+///
+/// A URL that may lead through a proxy or a forwarded port passes.
+struct URLCheck: Sendable {
+    private typealias Failure = (url: String, cause: String)
+
+    let own: OwnAddresses
+    let site: SiteDirectory
+    let tls: ServerTLS?
+
+    private var configuration: APIConfiguration { own.configuration }
+
+    /// Runs until the task is cancelled. Blocks on the disk.
+    func run(reportingTo monitor: ClientMonitor) async {
+        var hasFailed: Bool = false
+        while (try? await Task.sleep(for: .seconds(hasFailed ? 5 : 10))) != nil {
+            // A store or a host that fails here has an issue of its own.
+            let failure: Failure? = monitor.isHostFailing ? nil : try? await firstFailure()
+            monitor.note(failingURL: hasFailed ? failure : nil)
+            hasFailed = failure != nil
+        }
+    }
+
+    private func firstFailure() async throws -> Failure? {
+        guard let listen: Address = own.listen else { return nil }
+        let urls: [String] = own.urls
+        if urls.isEmpty {
+            guard !configuration.isListenExplicit,
+                try site.urls().compactMap(Self.address).contains(where: {
+                    OwnAddresses.isReachable($0.bareHost)
+                }),
+                try site.isReplacement()
+            else { return nil }
+            return (own.url(of: listen.bareHost), "loopback")
+        }
+        var failures: [Failure] = []
+        for url in urls {
+            if let cause = try await cause(at: url, listen: listen) {
+                failures.append((url, cause))
+            } else if configuration.urls.isEmpty {
+                // A host has addresses that are not meant for clients, so one that works is enough.
+                return nil
+            }
+        }
+        // The clients of a lone server may know it by name, and need no address to fail over to.
+        if configuration.urls.isEmpty, tls != nil, configuration.hosts.contains(where: isCertified),
+            try await site.servers().servers.count == 1
+        {
+            return nil
+        }
+        return failures.first
+    }
+
+    private func cause(at url: String, listen: Address) async throws -> String? {
+        guard let address: Address = Self.address(of: url) else { return nil }
+        let host: String = address.bareHost.lowercased()
+        let isSecure: Bool = url.hasPrefix("https:")
+        let ip: String = host == "localhost" ? listen.bareHost : host
+        let isOwn: Bool = try System.enumerateDevices().contains { $0.address?.ipAddress == ip }
+        // In a container, a loopback URL names a port of the machine outside.
+        let isForwarded: Bool = Connections.isLoopback(ip) && !own.hosts.isEmpty
+        if isOwn, !isForwarded,
+            try await !accepts(SocketAddress(ipAddress: ip, port: Int(address.port)))
+        {
+            return "not_listening"
+        }
+        guard address.port == listen.port, isOwn || !isSecure || tls != nil else { return nil }
+        // A proxy on this host may have the same port on another address.
+        if isOwn, !["0.0.0.0", "::", ip].contains(listen.bareHost) { return nil }
+        if isSecure != (tls != nil) { return "scheme" }
+        if isSecure, !isCertified(host) { return "certificate" }
+        do { try Gatekeeper.check("\(address)", isAmong: configuration.hosts) } catch {
+            return "host_refused"
+        }
+        return try !isOwn && isStale(host) ? "not_listening" : nil
+    }
+
+    /// Whether an address is on one of this host's networks, where nothing translates it.
+    private func isStale(_ host: String) throws -> Bool {
+        guard let address = IPAddress(host), OwnAddresses.isReachable(host), host != own.shared,
+            !configuration.hosts.contains(host), address.bytes.count == 4
+        else { return false }
+        return try System.enumerateDevices().contains { device in
+            guard let base = device.address?.ipAddress.flatMap({ IPAddress($0) }),
+                let mask = device.netmask?.ipAddress.flatMap({ IPAddress($0) })
+            else { return false }
+            let bits: Int = mask.bytes.reduce(0) { $0 + $1.nonzeroBitCount }
+            return IPNetwork(base, bits: bits)?.contains(address) == true
+        }
+    }
+
+    private func isCertified(_ host: String) -> Bool {
+        tls.map { X509Certificate.covers(host, der: $0.certificates.installed) } ?? false
+    }
+
+    private func accepts(_ address: SocketAddress) async -> Bool {
+        let channel: (any Channel)? = try? await ClientBootstrap(
+            group: MultiThreadedEventLoopGroup.singleton
+        )
+        .connectTimeout(.seconds(2)).connect(to: address).get()
+        channel?.close(promise: nil)
+        return channel != nil
+    }
+
+    private static func address(of url: String) -> Address? {
+        url.split(separator: "/").last.flatMap { Address(String($0)) }
+    }
+}

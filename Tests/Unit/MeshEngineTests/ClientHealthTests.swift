@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import Testing
+
+@testable import MeshHealth
+
+private struct Traffic {
+    var token: String? = "till"
+    var host: String = "10.0.0.1"
+    var isWrite: Bool = true
+    var served: Int = 0
+    var failed: Int = 0
+    var cause: String? = "forbidden"
+
+    static func stranger(_ number: Int, _ cause: String) -> Traffic {
+        Traffic(token: nil, host: "10.0.1.\(number)", failed: 50, cause: cause)
+    }
+}
+
+private struct ClientBench {
+    var facts: ClientFacts = ClientFacts()
+    var now: Instant = Instant(nanoseconds: 0)
+
+    var issues: [HealthIssue] { facts.issues(of: "s1/a", at: now) }
+
+    /// Repeats the traffic every five seconds, and returns the codes at the end.
+    mutating func run(_ seconds: Int, _ traffic: [Traffic] = []) -> [HealthIssue.Code] {
+        var tally = RequestTally()
+        for one in traffic {
+            let flow = RequestTally.Flow(token: one.token, isWrite: one.isWrite)
+            for _ in 0..<one.served + one.failed { tally.count(flow, from: one.host) }
+            for _ in 0..<one.failed {
+                let name: String? = one.cause == "token_revoked" ? "old" : one.token
+                tally.fail(flow, from: one.host, cause: one.cause, token: name, namespace: nil)
+            }
+        }
+        for _ in 0..<seconds / 5 {
+            now = now.advanced(by: .seconds(5))
+            facts.requests.add(tally, at: now)
+        }
+        return issues.map(\.code)
+    }
+}
+
+@Suite struct ClientHealthTests {
+    @Test func `lasting refusals of writes show among many reads, and clear`() {
+        var bench = ClientBench()
+        let traffic = [Traffic(served: 1, failed: 1), Traffic(isWrite: false, served: 500)]
+        #expect(bench.run(25, traffic) == [])
+        #expect(bench.run(5, traffic) == [.requestsRefused])
+        #expect(bench.issues.first?.number(.percent) == 50)
+        #expect(bench.run(25) == [])
+        #expect(bench.run(5, traffic) == [])
+    }
+
+    @Test func `a burst and a small share are no issue`() {
+        var bench = ClientBench()
+        #expect(bench.run(15, [Traffic(failed: 1000, cause: "busy")]) == [])
+        #expect(bench.run(600, [Traffic(served: 19, failed: 1)]) == [])
+    }
+
+    @Test func `the issue of a quiet shop lasts from one sale to the next`() {
+        var bench = ClientBench()
+        for sale in 1...10 {
+            _ = bench.run(5, [Traffic(failed: 1)])
+            #expect(bench.run(120) == (sale < 6 ? [] : [.requestsRefused]))
+        }
+        #expect(bench.run(400) == [])
+    }
+
+    @Test(arguments: ["unauthorised", "token_revoked"])
+    func `strangers count only if there are several and they are the majority`(cause: String) {
+        var bench = ClientBench()
+        let two: [Traffic] = [.stranger(1, cause), .stranger(2, cause)]
+        let tills = [Traffic(served: 1), Traffic(host: "10.0.0.2", served: 1)]
+        #expect(bench.run(600, [two[0]]) == [])
+        #expect(bench.run(600, two + tills) == [])
+        #expect(bench.run(30, two) == [.requestsRefused])
+    }
+
+    @Test func `one till counts if the last token was revoked`() {
+        var bench = ClientBench()
+        bench.facts.canTokensWrite = false
+        #expect(bench.run(60, [.stranger(1, "unauthorised")]) == [])
+        #expect(bench.run(30, [.stranger(1, "token_revoked")]) == [.requestsRefused])
+    }
+
+    @Test func `a flood of strangers displaces no client`() {
+        var bench = ClientBench()
+        let flood = (0..<2000).map { Traffic(token: nil, host: "\($0)", failed: 1, cause: "x") }
+        _ = bench.run(30, flood + [Traffic(failed: 1)])
+        #expect(bench.issues.first?.text(.token) == "till")
+    }
+
+    @Test func `slow responses name a slow disk`() {
+        var bench = ClientBench()
+        #expect(bench.run(30, [Traffic(failed: 1, cause: nil)]) == [.requestsSlow])
+        bench.facts.slowSync = .seconds(3)
+        #expect(bench.issues.map { $0.text(.cause) } == ["disk"])
+    }
+
+    @Test func `three close crashes are a loop until the server outlasts them`() {
+        var bench = ClientBench()
+        let harmless: [[UInt32]] = [
+            [0, 25, 50], [0, 86_400, 172_800, 259_200], [0, 900, 925, 5],
+        ]
+        for starts in harmless {
+            bench.facts.starts = starts
+            #expect(bench.issues == [])
+        }
+        bench.facts.starts = [0, 90_000, 90_025, 90_050]
+        #expect(bench.run(45) == [.restarting])
+        #expect(bench.run(5) == [])
+    }
+
+    @Test(arguments: [(365, 31, false), (365, 29, true), (9, 4, false), (9, 2, true)])
+    func `a token in use is due near the end of its life`(days: Int, left: Int, isDue: Bool) {
+        var bench = ClientBench()
+        bench.facts.tokens = [("till", .seconds(days * 86_400), .seconds(left * 86_400))]
+        #expect(bench.run(5) == [])
+        #expect(bench.run(5, [Traffic(served: 1)]) == (isDue ? [.tokenExpiring] : []))
+    }
+}
