@@ -19,6 +19,8 @@ package struct DialPlan: Sendable {
         /// The part of an outage that a seed is left alone after a further dial in vain, a quarter
         /// more or less: a line that was down for a minute is dialled within some two seconds.
         package var seedPause = 32
+        /// With jitter and a lost dial, a seed that returns must still be reached within 30 s.
+        package var longestSeedPause: Duration = .seconds(15)
         /// The longest pause of an address that a peer told, and that never worked.
         package var longestToldPause = Duration.seconds(600)
         /// Most addresses of one node that peers tell.
@@ -341,9 +343,9 @@ package struct DialPlan: Sendable {
         target.lastFailure = failure
         let since = target.failingSince ?? now
         target.failingSince = since
-        // A crowded server can close in the middle of a handshake, as one of another mesh does.
-        let mayBeCrowded: Bool = failure.cause == .wrongMesh && (target.hasWorked || followsOutage)
-        let isDown: Bool = failure.cause.isOfPath || mayBeCrowded
+        // After a partition, the next dial may succeed with an older mesh secret.
+        let mayRecover: Bool = failure.cause == .wrongMesh && (target.hasWorked || followsOutage)
+        let isDown: Bool = failure.cause.isOfPath || mayRecover
         var pause = pause(of: target, failing: isDown ? now.since(since) : nil)
         // A beacon can be replayed by anyone who heard it.
         if target.rung == .beacon { pause = max(pause, tuning.beaconPause * 1.34) }
@@ -356,7 +358,7 @@ package struct DialPlan: Sendable {
     ///   refuses.
     private func pause(of target: Target, failing outage: Duration?) -> Duration {
         if target.rung == .seed, let outage {
-            return min(max(outage / tuning.seedPause, tuning.firstPause), tuning.longestPause)
+            return min(max(outage / tuning.seedPause, tuning.firstPause), tuning.longestSeedPause)
         }
         let isHearsay = target.rung == .told && !target.hasWorked
         let longest = isHearsay ? tuning.longestToldPause : tuning.longestPause

@@ -91,7 +91,7 @@ extension LinkError: CustomStringConvertible {
         case .closedEarly:
             "the connection was closed without a response: a load balancer has no server behind it, or the server is busy"
         case .turnedAway:
-            "the remote end closed the connection during the handshake: it belongs to another mesh, has a different secret or is overloaded"
+            "the remote end closed the connection during the handshake: it is stopping or overloaded, or runs release 0.3.0 or earlier with another mesh secret"
         case .certificate(let reason): "the peer's certificate was refused: \(reason)"
         case .keyMismatch: "the peer's certificate does not match its link key"
         case .selfConnect: "the address belongs to this server"

@@ -356,7 +356,6 @@ final class LinkHandler: ChannelDuplexHandler {
     func channelInactive(context: ChannelHandlerContext) {
         retireMultiplexer()
         shared.rootDownloads.withLock { [number] in _ = $0.remove(number) }
-        // A responder that cannot open the first message says nothing: it does not know to whom.
         if deadline != nil, dialled != nil, failure == nil, !isLate, !isSettling {
             failure = machine.closeError
             reason = "\(machine.closeError)"

@@ -173,6 +173,8 @@ class Link:
         noise = Handshake(identity, b"MESH1 link".ljust(32, b"\0") + identity.mesh + mine + theirs, psk)
         self._say(change(1, noise.first()))
         length = struct.unpack(">H", self._take(2))[0]
+        if length == 0:
+            raise Closed()
         said = noise.second(self._take(length))
         self.peer = said[2:2 + struct.unpack_from("<H", said)[0]]
         own = certificate or identity.certificate

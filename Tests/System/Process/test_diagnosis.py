@@ -3,6 +3,7 @@
 
 import json
 import signal
+import socket
 import sqlite3
 from contextlib import closing
 
@@ -156,3 +157,18 @@ def test_each_part_of_the_log_has_its_own_level(sandbox, centre):
         assert json.loads(line)["level"] == "info" and 'Z"}' in line
     misspelt = sandbox.run("meshd", "--check", *centre.flags, "--log-parts=link=info", check=False)
     assert "log.parts: 'link=info'" in refusal(misspelt, 64)
+
+
+def test_a_close_in_the_middle_of_the_handshake_is_not_blamed_on_the_mesh(mesh):
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        address = f"127.0.0.1:{listener.getsockname()[1]}"
+        node = Node(mesh, "centre", f"--mesh-seeds={address}")
+
+        def close_and_explain():
+            with listener.accept()[0] as connection:
+                connection.sendall(connection.recv(12))
+                connection.recv(4096)
+            return "during the handshake" in node.attempt("why", address).stdout
+
+        eventually(close_and_explain, "the failed dial")
+        assert why(node, address) == "unreachable"

@@ -97,8 +97,8 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
         let pauses = pauses(.unreachable)
         #expect(pauses.count < 400)
         for (at, pause) in pauses {
-            #expect(pause <= max(1, min(30, at / 32)) * 1.25 + 0.1, "after \(at) s")
-            #expect(pause >= max(1, min(30, at / 32)) * 0.75 - 0.1, "after \(at) s")
+            #expect(pause <= max(1, min(15, at / 32)) * 1.25 + 0.1, "after \(at) s")
+            #expect(pause >= max(1, min(15, at / 32)) * 0.75 - 0.1, "after \(at) s")
         }
     }
 

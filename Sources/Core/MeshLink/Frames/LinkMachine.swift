@@ -59,6 +59,7 @@ package struct LinkMachine: ~Copyable {
     /// What packs messages; nil where this end does not.
     private let codec: Zstd?
     private var peerPacks = false
+    private var hasAnswered: Bool = false
     private var packing: Packing?
     private var rootSender: RootSender?
     private var rootReceiver: RootReceiver?
@@ -103,6 +104,7 @@ package struct LinkMachine: ~Copyable {
     package func refusal(for error: LinkError) -> [UInt8] {
         switch error {
         case .noCommonVersion, .unknownEpoch: isInitiator ? [] : preamble()
+        case .handshake where !isInitiator && !hasAnswered: [0, 0]
         default: []
         }
     }
@@ -226,6 +228,7 @@ package struct LinkMachine: ~Copyable {
         guard received.count - consumed >= 2 else { return false }
         let count = Int(received[consumed]) << 8 | Int(received[consumed + 1])
         guard count <= LinkSpecification.handshakeBytesMax else { throw .badLength(count) }
+        if count == 0, phase == .second { throw .handshake(.notAuthentic) }
         guard let message = take(2 + count)?.dropFirst(2) else { return false }
         guard var current = handshake else { throw .unexpected("a handshake message") }
         let payload: [UInt8]
@@ -244,6 +247,7 @@ package struct LinkMachine: ~Copyable {
         case .first:
             try send(&events) { handshake throws(NoiseError) in try handshake.writeSecond(card) }
             phase = .third
+            hasAnswered = true
         default: try conclude(try LinkHello(decoding: payload), current.peerKey, events: &events)
         }
         return true

@@ -112,8 +112,8 @@ extension LinkError {
         case .webServer: .webServer
         case .noCommonVersion, .rootTooLarge: .noCommonVersion
         case .certificate, .keyMismatch, .root: .certificateRefused
-        case .notAPeer, .unknownEpoch, .handshake, .turnedAway: .wrongMesh
-        case .closedEarly, .alreadyLinked, .rootIsOlder, .rootWasTaken: .unreachable
+        case .notAPeer, .unknownEpoch, .handshake: .wrongMesh
+        case .closedEarly, .turnedAway, .alreadyLinked, .rootIsOlder, .rootWasTaken: .unreachable
         case .badLength, .badFrame, .badPacking, .badMessage, .unexpected: .unreachable
         }
     }
