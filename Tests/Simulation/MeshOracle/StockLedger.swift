@@ -28,10 +28,6 @@ public struct StockLedger: Sendable {
         var isApplied: Bool?
     }
 
-    /// The disks of the current servers that replicate the counter.
-    public var replicas: Set<DiskID> = []
-    /// Those of `replicas` that are central.
-    public var centres: Set<DiskID> = []
     /// The disks whose identity another running machine shares.
     public var duplicates: Set<DiskID> = []
     /// The disks whose writes no other server accepts any more.
@@ -42,8 +38,6 @@ public struct StockLedger: Sendable {
     private var written: Set<ID> = []
     /// What a faulty disk has dropped. Nothing else may be lost.
     private var dropped: Set<ID> = []
-    /// What every replica held before a disk dropped it.
-    private var replicated: Set<ID> = []
     private var lost: Set<ID> = []
     private var hidden: Set<ID> = []
     private var blindSales: Set<ID> = []
@@ -89,14 +83,11 @@ public struct StockLedger: Sendable {
 
     private mutating func replace(_ disk: DiskID, with ids: Set<ID>, after fault: Fault?) {
         let gone: Set<ID> = held[disk, default: []].subtracting(ids)
-        replicated.formUnion(gone.filter { isHeld($0, byAll: replicas) })
         held[disk] = ids
         if fault != nil { dropped.formUnion(gone) }
         for id in gone.intersection(dropped) {
             if !isHeld(id) { lost.insert(id) }
-            // A server catches up with the peers that it reaches, and those may lack it too.
-            let isSureToReturn: Bool = replicated.contains(id) && isHeld(id, byAll: centres)
-            if fault == .silent || !isSureToReturn { hidden.insert(id) }
+            if fault == .silent { hidden.insert(id) }
         }
     }
 
@@ -124,8 +115,4 @@ public struct StockLedger: Sendable {
     private func isExempt(_ id: ID) -> Bool { lost.contains(id) || blindSales.contains(id) }
 
     private func isHeld(_ id: ID) -> Bool { held.values.contains { $0.contains(id) } }
-
-    private func isHeld(_ id: ID, byAll disks: Set<DiskID>) -> Bool {
-        disks.allSatisfy { held[$0]?.contains(id) == true }
-    }
 }

@@ -8,8 +8,6 @@ import Testing
     private var ledger: StockLedger = StockLedger()
 
     init() {
-        ledger.replicas = [0, 1]
-        ledger.centres = [0]
         _ = add(2, as: 1, to: [])
         _ = add(-1, as: 2, to: [1])
         _ = add(-1, as: 3, to: [1, 2])
@@ -45,5 +43,13 @@ import Testing
     @Test mutating func `excuses no loss without a fault`() {
         ledger.observe([1], on: 1)
         #expect(ledger.exemptCount == 0 && ledger.check(2) != nil)
+    }
+
+    @Test mutating func `excuses no resale while a neighbour has the only copy of the sale`() {
+        ledger.observe([1], on: 0)
+        ledger.observe([1, 2, 3], on: 2)
+        ledger.observe([1], on: 1, after: .evident)
+        let resale: String? = add(-1, as: 4, to: [1])
+        #expect(resale != nil && ledger.exemptCount == 0)
     }
 }

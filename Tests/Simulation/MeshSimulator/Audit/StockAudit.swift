@@ -69,9 +69,6 @@ final class StockAudit {
 
     private func report(_ ids: Set<StockLedger.ID>, of site: String, at node: SimulatedNode) {
         guard var ledger = ledgers.removeValue(forKey: site) else { return }
-        let members = Set<Oracle.DiskID>(fleet.members.map(\.index))
-        ledger.centres = fleet.disks(at: "centre").intersection(members)
-        ledger.replicas = fleet.disks(at: site).intersection(members).union(ledger.centres)
         ledger.revoked = Set(fleet.nodes.filter(fleet.isRevoked).map(\.index))
         ledger.duplicates = Set(
             fleet.nodes.filter { $0.isClone && !$0.isRetired }.flatMap(fleet.disks(of:)))
