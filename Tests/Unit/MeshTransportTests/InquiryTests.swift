@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshReplication
+import MeshStore
+import MeshTesting
+import MeshTrust
+import Testing
+
+@testable import Mesh
+
+@Suite struct InquiryTests {
+    @Test(arguments: [Inquiry.Topic.releaseRights, .rights])
+    func `only a release expires, after five minutes`(topic: Inquiry.Topic) async throws {
+        let mesh = try TestMesh()
+        let centre = mesh.identity("c", site: "hq", central: true)
+        let store: Store = try mesh.store(centre)
+        defer { store.close() }
+        let inquiries = Inquiries(store: store)
+        try await inquiries.send(Inquiry(number: 1, topic, subject: "b"), to: centre.certificate)
+        store.correctClock(by: 299_000)
+        #expect(try inquiries.pending().count == 1)
+        store.correctClock(by: 301_000)
+        #expect(try inquiries.pending().isEmpty == (topic == .releaseRights))
+    }
+}
