@@ -104,9 +104,13 @@ def write_fences() -> None:
     write("link-message", "fenced-flag", "The flag is 2.", bytes([92]) + u64(7) + b"\2", 'invalid("fenced")')
 
 
-def write_routed_rights() -> None:
+def write_rights() -> None:
     request = u64(prefix64(OTHER_NODE)) + NODE + u64(3) + b"\1" + MENU + bytes16(b"soup") + varint(2)
     write("routed-rights", "ok", "Request 3, for rights to 2 of `soup` in menu@all, after one hop.", request)
+    custody = NODE + varint(300) + OTHER_NODE + varint(1) + MENU + NODE + varint(7)
+    write("custody", "ok", "Serial 300 passes a share on, after 7 records of its owner in menu@all.", custody)
+    write("custody", "serial", "The serial exceeds 2^62.", NODE + varint(2**62 + 1), 'invalid("serial")')
+    write("link-message", "centre-confirmed-ok", "The centre has confirmed menu@all.", bytes([108, 1]) + MENU)
 
 
 def write_record_extensions() -> None:
@@ -331,7 +335,7 @@ def write_offline_unlock() -> None:
 if __name__ == "__main__":
     write_delivered()
     write_fences()
-    write_routed_rights()
+    write_rights()
     write_record_extensions()
     write_policy_extensions()
     write_purge_lists()

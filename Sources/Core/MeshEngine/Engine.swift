@@ -188,9 +188,11 @@ package struct Engine {
                 request: bytes, on: link, isRevoked: isRevoked, isDraining: departure.isDraining,
                 links: links, membership: membership, &out)
         case .holding(let bytes): try receive(Holding(fromPeer: bytes), on: link)
-        case .rights, .routedRights, .fence, .fenced, .stopping, .acceptsRights, .catchingUp:
+        case .rights, .routedRights, .fence, .fenced, .stopping, .acceptsRights, .catchingUp,
+            .centreConfirmed:
             try negotiator.receive(
-                message, on: link, routes: routes, roster: roster, host: selfCheck, now: now, &out)
+                message, on: link, routes: routes, roster: roster, host: selfCheck,
+                evidence: &replicator.evidence, now: now, &out)
         case .delivered(let positions) where positions.isEmpty && link.isSameSite:
             gateway.receiveSaturationNotice(from: link.node, now: now)
         case .delivered(let positions):
@@ -323,15 +325,13 @@ package struct Engine {
         if case .refused(let refusal) = result {
             return links.punish(id, for: .violation(.sync(refusal), .syncRefused), now: now, &out)
         }
-        negotiator.compared(result, on: id)
         let isInSync: Bool = replicator.evaluate(result, of: session, on: link, now: now)
         if isInSync {
             gateway.centreConfirmed(delivery.provenInSync(id, links: links, &out), now: now)
             departure.provenInSync(with: link, own: links.own, &out)
         }
-        let action = replicator.advanceRound(
-            result, of: session, on: link, isInSync: isInSync, &out)
-        follow(action, on: link, now)
+        let next = replicator.advanceRound(result, of: session, on: link, isInSync: isInSync, &out)
+        follow(next, on: link, now)
         replicator.pump(link, &out)
     }
 

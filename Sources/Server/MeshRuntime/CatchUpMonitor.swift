@@ -29,6 +29,7 @@ final class CatchUpMonitor: Sendable {
     private let savedNote: Mutex<[UInt8]?> = Mutex(nil)
     private let saving: Mutex<Void> = Mutex(())
     private let isFinished: Atomic<Bool> = Atomic(false)
+    private let ticks: Atomic<Int> = Atomic(0)
     private let isMarked: Atomic<Bool> = Atomic(false)
 
     private var note: CopyNote { CopyNote(store) }
@@ -80,7 +81,10 @@ final class CatchUpMonitor: Sendable {
             isFinished.store(savedNote.withLock { $0 } == note.current, ordering: .relaxed)
             return nil
         }
-        guard !isPassPending.exchange(true, ordering: .relaxed)
+        // Rights can wait for an absent server for days, so few ticks look at them.
+        let isDue: Bool = ticks.wrappingAdd(1, ordering: .relaxed).oldValue.isMultiple(of: 25)
+        guard isDue || scopes.isNewOrRestored || !scopes.unconfirmed.isEmpty || hasUnsavedState,
+            !isPassPending.exchange(true, ordering: .relaxed)
         else { return nil }
         let peers = SyncedPeers(engine.peers, exchanges: engine.allExchanges, site: store.site)
         return { [self] in
@@ -130,9 +134,10 @@ final class CatchUpMonitor: Sendable {
             && store.peers.addresses().isEmpty
     }
 
-    /// A marker stays until the rights are confirmed too, so that its removal means "ready".
+    /// A new server's marker stays until its rights are confirmed, so its removal means "ready".
     private var needsMarker: Bool {
-        isMarked.load(ordering: .relaxed) ? isBehind : scopes.isNewOrRestored
+        isMarked.load(ordering: .relaxed) && store.rights.directory.isFirstStart
+            ? isBehind : scopes.isNewOrRestored
     }
 
     private var hasUnsavedState: Bool {

@@ -3,6 +3,7 @@
 internal import MeshCore
 package import MeshEngine
 internal import MeshLink
+internal import MeshReplication
 internal import MeshStore
 
 /// Steps the engine and performs its effects. One thread owns it, and it never waits for the disk.
@@ -79,6 +80,10 @@ package struct EngineDriver {
         case .rightsChanged(let update):
             store.rights.apply(update)
             rebalancer.note(update, now: scheduler.now)
+            guard case .inherited = update else { break }
+            scheduler.runStoreWork(mayBlock: true) { [store] in
+                store.attempt("save the inherited counter rights", store.rights.saveInherited)
+            }
         case .moveShares(let moves): for move in moves { shares.perform(move) }
         case .readyToStop: shares.resumeStop()
         case .correctClock(let offset):

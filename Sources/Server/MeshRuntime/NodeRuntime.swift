@@ -84,6 +84,7 @@ package final class NodeRuntime: Sendable {
         store.observe(observers)
         for input in try Startup(store: store).run() { scheduler.post(input) }
         catchUp.reportLastFailure()
+        if store.rights.directory.isFirstStart { scheduler.post(.rightsChanged(.firstStart)) }
         if let scopes = store.rights.directory.confirmedScopes {
             scheduler.post(.rightsChanged(.unconfirmed))
             scheduler.post(.rightsChanged(.confirmed(scopes)))

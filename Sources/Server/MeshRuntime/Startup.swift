@@ -48,6 +48,7 @@ struct Startup {
     /// A neighbour may have claimed this server's counter rights while it was off.
     private func suspendRights() -> [Input] {
         store.attempt("read the releases of counter rights", store.rights.load)
+        store.attempt("read the inherited counter rights", store.rights.loadInherited)
         let hasNeighbours: Bool? = store.attempt("load the neighbours") {
             try store.certificates.latest().contains {
                 $0.ticket.site == store.site && $0.node != store.author.node

@@ -114,6 +114,7 @@ package final class WriteCoordinator: Sendable {
         guard let key = request.idempotency?.name else { return reply(.failure(error)) }
         if case .floor(let shortage) = error.cause,
             store.rights.directory.isCatchingUp(on: shortage.lacking.scope)
+                || (store.rights.directory.isAwaitingLastSales && !shortage.isSoldOut)
         {
             return reply(.failure(.outcomeUnknown(.rightsUnconfirmed)))
         }

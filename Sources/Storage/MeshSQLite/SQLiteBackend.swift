@@ -29,6 +29,8 @@ package struct SQLiteBackend: StorageBackend {
             try StockCopy.adoptIfPresent(
                 in: DatabaseFiles(database: request.directory.database, disk: LocalDisk()))
         }
+        let origin = DirectoryOrigin(directory: request.directory)
+        let isFirstStart: Bool = !origin.wasUsed
         return try RecoveringStore.open(
             path: request.directory.database, identity: request.identity, seal: request.seal,
             host: host, notify: notify
@@ -39,6 +41,7 @@ package struct SQLiteBackend: StorageBackend {
                 seal: request.seal, wallMilliseconds: request.wallMilliseconds,
                 machine: request.machine, suspension: request.writeRefusal)
             store.identifyCopy(as: copy)
+            CopyNote(store).identify(origin: origin.establish(), isFirstStart: isFirstStart)
             return store
         }
     }

@@ -17,6 +17,7 @@ struct ProcessState {
     private(set) var earlier: [Life] = []
     var pulse = Pulse()
     var copyID: UInt64 = 0
+    var originID: UInt64?
     var wasRolledBack: Bool = false
     var epoch: [UInt8]
     var stamp = HybridTime(0)

@@ -12,3 +12,10 @@ _Bool mesh_path_names_inode(const char *path, unsigned long device, unsigned lon
     return syscall(SYS_statx, AT_FDCWD, path, 0, STATX_INO, &found) == 0 && found.stx_ino == inode
         && makedev(found.stx_dev_major, found.stx_dev_minor) == device;
 }
+
+unsigned long long mesh_birth_nanoseconds(const char *path) {
+    struct statx found;
+    if (syscall(SYS_statx, AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, STATX_BTIME, &found) != 0) return 0;
+    if (!(found.stx_mask & STATX_BTIME)) return 0;
+    return found.stx_btime.tv_sec * 1000000000ULL + found.stx_btime.tv_nsec;
+}

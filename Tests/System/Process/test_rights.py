@@ -219,15 +219,44 @@ class Stopping(RightsTestCase):
     def test_a_server_whose_share_is_with_a_dead_neighbour_waits_for_a_release(self):
         a, b = self.stocked_shop("ab")
         b.stop()
+        self.centre.stop()
         a.stop(signal.SIGKILL)
         self.start(b)
-        self.assertEqual(sell(b, "pie", wait="5s"), 503)
+        refusal = change(b, {"pie": -1}, "wait=5s")
+        self.assertEqual((refusal.status, b"meshctl rights release" in refusal.body), (503, True))
         eventually(lambda: standing(b)["a"]["stranded"] == 3, "stranded rights")
         b.ctl("rights", "release", "a", "--confirm=a")
         self.assertEqual(sell(b, "pie", 10), 200)
         self.start(a)
         self.assertEqual([sell(a, "tea", 5), sell(a, "pie")], [200, 409])
         self.expect_holders([a, b], "rice", {"a": 5, "b": 5})
+
+    def test_a_successor_that_restarts_waits_for_the_last_sales_or_an_operator(self):
+        a, b, c = self.stocked_shop("abc")
+        for server in (b, c):
+            server.stop(signal.SIGKILL)
+        self.centre.ctl("revoke", "s1/b", "--confirm=b", f"--keys={self.fleet.mesh.keys}")
+        eventually(lambda: "b" not in standing(a), "the revocation")
+        a.stop(signal.SIGKILL)
+        self.start(a)
+        self.assertEqual(sell(a, "pie", 5), 200)
+        self.assertIn(b"meshctl rights resume", change(a, {"pie": -1}, "wait=1s").body)
+        a.ctl("rights", "resume", "--confirm=a")
+        a.stop(signal.SIGKILL)
+        self.start(a)
+        self.assertEqual(sell(a, "pie", 5), 200)
+
+    @pytest.mark.release
+    def test_a_stop_hands_over_100_000_counters(self):
+        a, b = self.open_shop("ab")
+        self.centre.stop()
+        for first in range(0, 100_000, 1000):
+            self.add(b, {f"seat{number}": 2 for number in range(first, first + 1000)}, "ack=site:2&wait=30s")
+        self.expect_holders([a], "seat99999", {"a": 1, "b": 1})
+        self.assertEqual(b.stop(), 0)
+        self.assertEqual(standing(a)["b"]["holder"], "s1/a")
+        self.add(a, {f"seat{number}": -2 for number in range(99, 100_000, 100)}, "wait=20s")
+        self.assertEqual(sell(a, "seat99999"), 409)
 
     @pytest.mark.release
     def test_a_server_keeps_its_share_beside_an_old_neighbour(self):

@@ -3,6 +3,7 @@
 
 import shutil
 import signal
+import subprocess
 import uuid
 
 from harness import eventually
@@ -74,3 +75,52 @@ def test_the_only_server_of_a_mesh_waits_for_nobody(mesh):
     put_back(centre, take_copy(centre))
     centre.start()
     assert [change(centre, -1).status for _ in range(2)] == [200, 409]
+
+
+def stocked_shop(mesh):
+    centre = mesh.join("centre")
+    shop = mesh.join("a", "s1")
+    centre.start()
+    mesh.namespace(centre, "stock", "counter")
+    shop.start("--mesh-seeds", centre.address)
+    shop.wait_until_caught_up()
+    assert change(shop, 5).status == 200
+    return centre, shop
+
+
+def test_new_attributes_are_no_copy_but_a_touch_and_a_copy_in_place_are(mesh):
+    centre, shop = stocked_shop(mesh)
+    centre.stop()
+    for command, status in [
+        ("chmod -R go-rwx . && chown -R $(id -u) . && cp -a . ../saved", 200),
+        ("cp -a ../saved/. .", 503),
+        ("touch certificate", 503),
+    ]:
+        shop.ctl("rights", "resume", "--confirm=a")
+        shop.stop()
+        subprocess.run(["sh", "-c", command], cwd=shop.data, check=True)
+        shop.start()
+        assert change(shop, -1).status == status, command
+
+
+def test_a_restored_centre_waits_for_the_shop_that_has_its_sale(mesh):
+    centre, early = stocked_shop(mesh)
+    late = mesh.join("b", "s2")
+    late.start("--mesh-seeds", centre.address)
+    late.wait_until_caught_up()
+    assert [change(early, -5).status, change(centre, 3).status] == [200, 200]
+    eventually(lambda: centre.http("GET", "/v1/records/stock/soup").json() == {"value": 3}, "the shop's sale")
+    early.stop()
+    copy = take_copy(centre)
+    centre.start()
+    assert change(centre, -3).status == 200
+    assert change(centre, 1).status == 200
+    eventually(lambda: late.http("GET", "/v1/records/stock/soup").json() == {"value": 1}, "the sale")
+    late.stop()
+    centre.stop()
+    put_back(centre, copy)
+    centre.start()
+    early.start("--mesh-seeds", centre.address)
+    assert change(centre, -3, "4s").status == 503
+    late.start("--mesh-seeds", centre.address)
+    assert [change(centre, -1, "20s").status for _ in range(2)] == [200, 409]

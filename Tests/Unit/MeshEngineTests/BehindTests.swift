@@ -119,4 +119,20 @@ import Testing
         _ = bench.give(.committed([try mesh.message(own)]))
         #expect(behind(bench) == nil)
     }
+
+    @Test func `is unknown until the last turn, and is cleared while the peer writes`() throws {
+        var bench: Bench = try parted(lacking: 3)
+        let (id, _) = bench.link(peer, dialled: false)
+        var first = SyncSession.Outcome()
+        first.theyLack = 5
+        first.reply = SyncTurn([.authors(scope: 0, path: .root, isAnswer: false, [])])
+        _ = bench.give(.compared(id, try bench.beginRound(on: id), .outcome(first)))
+        #expect(behind(bench) == nil)
+        _ = bench.give(.message(id, LinkMessage.syncEnd.encoded))
+        #expect(behind(bench) == 5)
+        var ahead = SyncSession.Outcome()
+        ahead.reply = SyncTurn([.authors(scope: 0, path: .root, isAnswer: true, [])])
+        _ = bench.give(.compared(id, try bench.beginRound(on: id), .outcome(ahead)))
+        #expect(behind(bench) == 0)
+    }
 }

@@ -123,9 +123,11 @@ import Testing
         heir.apply(.released([b]))
         #expect(spendable(at: a, heir) == 11)
         #expect(RightsHandover(heir, peers: [c: Peer()], stoppingFor: nil).moves.isEmpty)
-        heir.apply(.awaitingLastSales(true))
+        let former: NodeID = TestMesh.bytes(4, 4)
+        heir.apply(.inherited([]))
+        heir.apply(.site("s1", heir.members + [.init(former, .former)]))
         #expect(RightsHandover(heir, peers: [:], stoppingFor: nil).moves.isEmpty)
-        heir.apply(.awaitingLastSales(false))
+        heir.apply(.inherited([former]))
         let moves: [ShareMove] = RightsHandover(heir, peers: [:], stoppingFor: nil).moves
         heir.apply(.custody(ShareCustody.latest(of: [share] + moves.map(\.next))))
         #expect(spendable(at: a, heir) == 111)

@@ -89,6 +89,7 @@ extension Vector {
         case "fence": return try RequestFence(decoding: bytes).encoded
         case "want": return try WantMessage(decoding: bytes).encoded
         case "routed-rights": return try RoutedRightsMessage(decoding: bytes).encoded
+        case "custody": return try ShareCustody(decoding: bytes, by: .zero).encoded
         case "rights": return try RightsMessage(decoding: bytes).encoded
         case "holding": return try HoldingVectors.again(bytes, in: mesh.root.meshID)
         case "report": return try ReportVectors.again(bytes, in: mesh.root.meshID)

@@ -54,7 +54,7 @@ struct RightsCommand: AsyncParsableCommand {
         private func explain(_ view: SiteRightsView) {
             if let server = view.catchingUp {
                 Console.complain(
-                    "\(server) may lack sales, and sells with a floor only once it has caught up; if it stays offline, run there: meshctl rights resume"
+                    "\(server) may lack sales, and sells with a floor only once it has caught up with its peers; if one stays unreachable, run there: meshctl rights resume"
                 )
             }
             for server in view.servers {
@@ -111,8 +111,8 @@ struct RightsCommand: AsyncParsableCommand {
 
     struct Resume: AsyncParsableCommand {
         private static let risk: String = """
-            Whatever was sold after this server's backup or copy was made can be sold again, also \
-            by neighbours that catch up with it.
+            Whatever was sold after this server's backup or copy was made, or by a server that it \
+            succeeds, can be sold again.
             """
 
         static let configuration = CommandConfiguration(
@@ -120,7 +120,8 @@ struct RightsCommand: AsyncParsableCommand {
             abstract: "Let a restored server sell with a floor while it is offline.",
             discussion: """
                 A server whose database is new, restored, rebuilt or copied uses no rights until \
-                it has caught up with a peer. Run this against that server to end the wait.
+                it has caught up with its peers, and a successor inherits none. \
+                Run this against that server to end the wait.
 
                 \(risk)
 

@@ -76,8 +76,10 @@ package struct ServerStanding: Sendable {
         func completed(_ reported: Lack) -> Lack {
             reported.count < least ? Lack(count: least, age: .zero) : reported
         }
-        if peer != nil, isStuck, let reported = entry.flatMap({ Self.lack($0, now) }) {
-            // It may have refused what the link counts as sent.
+        if peer != nil, isStuck || (isFresh && exchange?.behind == nil),
+            let reported = entry.flatMap({ Self.lack($0, now) })
+        {
+            // It may have refused what the link counts as sent, or no round has counted all.
             lack = completed(reported)
         } else if let peer {
             let pending: UInt64 = max(

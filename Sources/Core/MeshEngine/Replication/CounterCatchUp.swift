@@ -6,131 +6,146 @@ internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Decides when a server that may lack sales has received them, and may use its rights.
+/// Decides when a server that may lack sales has received them, and may use or inherit rights.
 ///
-/// Two new or restored servers of a shop agree with each other long before they are complete. Each
-/// therefore tells its neighbours that it is catching up, and is no *witness* meanwhile. See
-/// "Catching up" in the article `CounterFormat`.
+/// Any holder of a scope may have the only copy of a sale, so the server waits for each. See
+/// "Catching up" in the article `CounterFormat`. A nil scope stands for all scopes.
 struct CounterCatchUp {
-    /// How long a gateway that starts waits for the centre before it relies on its neighbours.
-    private static let uplinkTimeout: Duration = .seconds(3)
+    /// A neighbour that ignores `catchingUp` for this long runs release 0.3.0 or earlier.
+    private static let responseTimeout: Duration = .seconds(2)
     /// Further rounds follow the first for only this long, since the wait can last for days.
     private static let urgentPeriod: Duration = .seconds(60)
 
-    private var startedAt: Instant?
-    /// Whether the centre may still be sending what this server missed while it was off.
-    private var isUplinkPending: Bool = true
+    private var predecessors: Set<NodeID> = []
     private var firstRoundEnds: [LinkID: Instant] = [:]
-    private var comparisons: [LinkID: CounterComparison] = [:]
-    /// The links of the neighbours that are catching up.
-    private var behind: Set<LinkID> = []
-    /// The links on which this server has said the same.
-    private var notified: Set<LinkID> = []
+    private var notifiedAt: [LinkID: Instant] = [:]
+    /// The neighbours that are catching up, with the scopes that were reported to each.
+    private var behind: [LinkID: Set<Scope?>] = [:]
+    /// The scopes in which each neighbour has all that the centre had.
+    private var relayed: [LinkID: Set<Scope?>] = [:]
 
-    mutating func add(_ link: Link, directory: RightsDirectory, _ out: inout Output) {
-        guard directory.isCatchingUp, link.isSameSite, !link.isCentral else { return }
-        notified.insert(link.id)
+    mutating func notify(_ link: Link, now: Instant, _ out: inout Output) {
+        guard link.isSameSite, notifiedAt[link.id] == nil else { return }
+        notifiedAt[link.id] = now
+        relayed[link.id] = nil
         out.send(.catchingUp(true), to: link.id)
     }
 
     mutating func remove(_ id: LinkID) {
-        comparisons[id] = nil
         firstRoundEnds[id] = nil
-        behind.remove(id)
-        notified.remove(id)
+        notifiedAt[id] = nil
+        behind[id] = nil
+        relayed[id] = nil
     }
 
-    mutating func receive(isCatchingUp: Bool, on link: Link, _ out: inout Output) {
-        guard link.isSameSite, !link.isCentral else { return out.count(.rightsRefused) }
-        comparisons[link.id] = nil
-        if isCatchingUp { behind.insert(link.id) } else { behind.remove(link.id) }
-        if isCatchingUp, isUplinkPending, notified.insert(link.id).inserted {
-            out.send(.catchingUp(true), to: link.id)
+    mutating func receive(
+        _ message: LinkMessage, on link: Link, membership: Membership,
+        evidence: inout CounterEvidence, _ out: inout Output
+    ) {
+        guard link.isSameSite else { return out.count(.rightsRefused) }
+        switch message {
+        case .catchingUp(true):
+            behind[link.id] = []
+            if link.isCentral { return }
+            evidence.forget { membership.member($0)?.isCentral == true }
+            out.send(.centreConfirmed([]), to: link.id)
+        case .centreConfirmed([]?): relayed[link.id] = []
+        case .centreConfirmed(let scopes):
+            // A report that precedes the empty one belongs to an earlier wait.
+            if relayed[link.id] != nil { relayed[link.id] = scopes.map { Set($0) } ?? [nil] }
+            evidence.forget { $0 == link.node }
+        default:
+            behind[link.id] = nil
+            if relayed[link.id]?.contains(nil) != true { evidence.forget { $0 == link.node } }
         }
-    }
-
-    mutating func note(_ comparison: CounterComparison, on id: LinkID) {
-        let earlier: Set<Scope> = comparisons[id]?.equal ?? []
-        comparisons[id] = comparison
-        comparisons[id]?.equal.formUnion(earlier)
+        firstRoundEnds = [:]
     }
 
     mutating func tick(
         _ holders: inout RightsHolders, routes: RightsRoutes, replicator: inout Replicator,
         now: Instant, _ out: inout Output
     ) {
-        startedAt = startedAt ?? now
         let directory: RightsDirectory = holders.directory
-        if directory.isCatchingUp || directory.isAwaitingLastSales {
-            let witnesses: [Link] = routes.links.sorted { !behind.contains($0.id) }
-            if directory.isCatchingUp { requestRounds(on: witnesses, &replicator, now: now) }
-            guard !directory.isStarting, !awaitsUplink(routes, now: now), !isGatewayBehind(routes)
-            else { return }
-            if let update = confirmation(by: witnesses, of: directory, own: routes.links.own) {
-                holders.publish(update, &out)
-            }
-            if directory.isAwaitingLastSales,
-                witnesses.allSatisfy({
-                    RightsHolders.isInSync($0, replicator: replicator, now: now)
-                })
-            {
-                holders.publish(.awaitingLastSales(false), &out)
-            }
+        let isRelaying: Bool = !behind.isEmpty && !routes.links.own.ticket.isCentral
+        let hasNewPredecessor: Bool = !directory.predecessors.isSubset(of: predecessors)
+        predecessors = directory.predecessors
+        if !directory.mayLackSales {
+            for id in notifiedAt.keys.sorted() { out.send(.catchingUp(false), to: id) }
         }
-        if holders.directory.isCatchingUp { return }
-        if isUplinkPending, !directory.isCatchingUp {
-            let isInSync: Bool = routes.links.unordered.allSatisfy {
-                !$0.isCentral || RightsHolders.isInSync($0, replicator: replicator, now: now)
-            }
-            guard isInSync, !awaitsUplink(routes, now: now) else { return }
+        if hasNewPredecessor || !directory.mayLackSales { notifiedAt = [:] }
+        if hasNewPredecessor || !(directory.mayLackSales || isRelaying) {
+            replicator.evidence = CounterEvidence()
+            firstRoundEnds = [:]
         }
-        isUplinkPending = false
-        for link in notified.sorted() { out.send(.catchingUp(false), to: link) }
-        notified = []
-        comparisons = [:]
-    }
-
-    private mutating func requestRounds(
-        on links: [Link], _ replicator: inout Replicator, now: Instant
-    ) {
-        for link in links where replicator.isSettled(link.id) {
+        guard directory.mayLackSales || isRelaying else { return }
+        replicator.evidence.isWanted = true
+        let results: [NodeID: CounterComparison] = replicator.evidence.results
+        for link in routes.links.sorted(where: { directory.mayLackSales || $0.isCentral }) {
+            if directory.mayLackSales { notify(link, now: now, &out) }
+            if isRelaying, link.isCentral, let result = results[link.node] { relay(result, &out) }
+            guard replicator.isSettled(link.id) else { continue }
             let since: Instant = firstRoundEnds[link.id] ?? now
             firstRoundEnds[link.id] = since
-            let isUrgent: Bool = now.since(since) < Self.urgentPeriod
-            if comparisons[link.id].map({ !$0.confirmsAll && isUrgent }) ?? true {
+            if results[link.node]?.confirms(nil) != true, now.since(since) < Self.urgentPeriod {
                 replicator.requestRound(link.id)
             }
         }
-    }
-
-    private func awaitsUplink(_ routes: RightsRoutes, now: Instant) -> Bool {
-        now.since(startedAt ?? now) < Self.uplinkTimeout && !routes.links.own.ticket.isCentral
-            && !routes.links.unordered.contains {
-                $0.isCentral || routes.membership.claimsUplink($0.node)
-            }
-    }
-
-    /// A gateway that is catching up has yet to pass on what the centre holds.
-    private func isGatewayBehind(_ routes: RightsRoutes) -> Bool {
-        !routes.links.unordered.contains(where: \.isCentral)
-            && routes.links.unordered.contains {
-                behind.contains($0.id) && routes.membership.claimsUplink($0.node)
-            }
-    }
-
-    /// A shop's server needs all witnesses. A central one has too many, and needs one per scope.
-    private func confirmation(
-        by witnesses: [Link], of directory: RightsDirectory, own: Certificate
-    ) -> RightsDirectory.Update? {
-        guard directory.isCatchingUp, !witnesses.isEmpty else { return nil }
-        let results: [CounterComparison] = witnesses.compactMap { comparisons[$0.id] }
-        let isComplete: Bool = results.count == witnesses.count
-        if isComplete, results.allSatisfy(\.confirmsAll) { return .confirmed(nil) }
-        let scopes: [Scope] = results.flatMap { $0.counters.filter($0.confirms) }.filter { scope in
-            directory.isCatchingUp(on: scope)
-                && (own.ticket.isCentral
-                    || isComplete && results.allSatisfy { $0.confirms(scope) })
+        guard directory.mayLackSales, !directory.isStarting else { return }
+        let peers: [Link] = routes.links.sorted { $0.isSameSite || $0.isCentral }
+        let confirmed: Set<Scope?> = Set(results.values.flatMap(\.confirmed)).filter { scope in
+            scope.map(directory.isCatchingUp) != false
+                && isComplete(scope, in: directory, peers: peers, routes: routes, now: now) {
+                    results[$0]?.confirms(scope) == true
+                }
         }
-        return scopes.isEmpty ? nil : .confirmed(Set(scopes))
+        if confirmed.contains(nil) {
+            holders.publish(.confirmed(nil), &out)
+            if directory.isAwaitingLastSales { holders.publish(.inherited(predecessors), &out) }
+        } else if !confirmed.isEmpty {
+            holders.publish(.confirmed(Set(confirmed.compactMap { $0 })), &out)
+        }
+    }
+
+    private mutating func relay(_ centre: CounterComparison, _ out: inout Output) {
+        let confirmed: Set<Scope?> = centre.confirmed
+        // Scopes beyond the limit wait for the report that covers all.
+        let some = Array(confirmed.compactMap { $0 }.sorted().prefix(LinkMessage.confirmedMax))
+        for (id, reported) in behind.sorted(by: { $0.key < $1.key })
+        where !reported.contains(nil) && !confirmed.isSubset(of: reported) {
+            behind[id] = reported.union(confirmed)
+            out.send(.centreConfirmed(confirmed.contains(nil) ? nil : some), to: id)
+        }
+    }
+
+    private func isComplete(
+        _ scope: Scope?, in directory: RightsDirectory, peers: [Link], routes: RightsRoutes,
+        now: Instant, confirms: (NodeID) -> Bool
+    ) -> Bool {
+        let own: Certificate = routes.links.own
+        // A newcomer has sold nothing, and the servers of a large site do not all link.
+        let needsAll: Bool = !directory.isNewcomer && !routes.membership.isLargeSite
+        let excused: [NodeID] = directory.releasedAndAway + [own.node]
+        guard peers.allSatisfy({ confirms($0.node) || (scope != nil && !$0.isSameSite) }),
+            !needsAll
+                || directory.members.allSatisfy({ excused.contains($0.node) || confirms($0.node) })
+        else { return false }
+        let witnesses: [Link] = peers.filter { confirms($0.node) }
+        if own.ticket.isCentral {
+            return directory.isNewcomer
+                || directory.shops(holding: scope).allSatisfy { site, servers in
+                    let isOnline: Bool = servers.contains { $0.state == .alive }
+                    return !own.ticket.serves(site: site) || servers.contains { confirms($0.node) }
+                        || witnesses.contains {
+                            $0.certificate.ticket.serves(site: site)
+                                && (behind[$0.id] == nil || isOnline)
+                        }
+                }
+        }
+        return witnesses.contains { link in
+            if link.isCentral || (!needsAll && behind[link.id] == nil) { return true }
+            if let scopes = relayed[link.id] { return !scopes.isDisjoint(with: [scope, nil]) }
+            return routes.membership.claimsUplink(link.node)
+                && now.since(notifiedAt[link.id] ?? now) >= Self.responseTimeout
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 package import MeshCore
 internal import MeshLink
+internal import MeshReplication
 package import MeshTrust
 
 /// How far another node is, from what both proved to each other.
@@ -22,6 +23,8 @@ package struct Exchange: Sendable, Equatable {
     private var endedAt: Instant?
     /// Whether a turn of the current round has replaced the count of earlier rounds.
     private var isRoundCounted: Bool = false
+    /// Whether later turns of the round may add to the count.
+    var isPartial: Bool = false
     /// Its program's version.
     package internal(set) var version: String
 
@@ -34,17 +37,24 @@ package struct Exchange: Sendable, Equatable {
     mutating func agreed(now: Instant) {
         inStep = now
         lacked = 0
+        isPartial = false
         before = 0
     }
 
     mutating func beginRound() { isRoundCounted = false }
 
     /// Adds what one turn has found missing. The turns of a round compare different logs.
-    mutating func compared(lacks count: UInt64) {
-        if !isRoundCounted { lacked = 0 }
+    mutating func compared(_ outcome: SyncSession.Outcome, as role: SyncSession.Role) {
+        let isLast: Bool = !outcome.asksForFrontiers
+        guard outcome.theyLack > 0 || isLast else { return }
+        // A window omits scopes, and a responder does not mention the logs that it has paused.
+        let isKnown: Bool =
+            outcome.theyLack > 0 || role == .responder || (lacked == 0 && before == 0)
+        if !isRoundCounted { lacked = isKnown && outcome.windows == 1 ? 0 : nil }
         isRoundCounted = true
+        isPartial = !isLast
         before = 0
-        missed(count)
+        missed(outcome.theyLack)
     }
 
     /// Some of what it lacked was sent.
@@ -52,7 +62,8 @@ package struct Exchange: Sendable, Equatable {
 
     /// Something that is new could not be sent: the next comparison brings it.
     mutating func missed(_ count: UInt64) {
-        let (sum, overflow) = (lacked ?? 0).addingReportingOverflow(count)
+        guard let known = lacked else { return }
+        let (sum, overflow) = known.addingReportingOverflow(count)
         lacked = overflow ? .max : sum
     }
 
@@ -66,7 +77,7 @@ package struct Exchange: Sendable, Equatable {
     mutating func ended(at totals: ScopeTotals, unconfirmed: UInt64, now: Instant) {
         mark = totals.mark(for: certificate)
         endedAt = now
-        if lacked != nil { missed(unconfirmed) }
+        missed(unconfirmed)
     }
 
     func hasEnded(before time: Instant?) -> Bool {
@@ -83,9 +94,10 @@ package struct Exchange: Sendable, Equatable {
         return exchange
     }
 
-    /// Records that it lacks, as far as can be known here; nil if nothing was ever compared.
+    /// Records that it lacks, as far as can be known here; nil without a complete count.
     package var behind: UInt64? {
-        lacked.map { lacked in
+        if isPartial { return nil }
+        return lacked.map { lacked in
             let (sum, overflow) = lacked.addingReportingOverflow(since)
             return overflow ? .max : sum
         }

@@ -40,9 +40,13 @@ struct PeerProgress {
         exchanges[node]?.sent(message.userRecordCount)
     }
 
-    mutating func compared(_ node: NodeID, lacks count: UInt64) {
-        exchanges[node]?.compared(lacks: count)
+    mutating func compared(
+        _ node: NodeID, _ outcome: SyncSession.Outcome, as role: SyncSession.Role
+    ) {
+        exchanges[node]?.compared(outcome, as: role)
     }
+
+    mutating func endRound(with node: NodeID) { exchanges[node]?.isPartial = false }
 
     mutating func provenInSync(_ node: NodeID, now: Instant) { exchanges[node]?.agreed(now: now) }
 

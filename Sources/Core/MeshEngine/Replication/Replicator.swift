@@ -24,6 +24,7 @@ struct Replicator {
     private(set) var sender: CommitSender
     private(set) var receiver: CommitReceiver
     private(set) var progress: PeerProgress = PeerProgress()
+    var evidence: CounterEvidence = CounterEvidence()
     private var storeBackOff: StoreBackOff
     private var losers: ForkLosers
 
@@ -70,6 +71,7 @@ struct Replicator {
         sender.remove(id)
         receiver.remove(id)
         losers.remove(id)
+        evidence.abandon(id)
     }
 
     private mutating func divideWindow(
@@ -110,6 +112,8 @@ struct Replicator {
         case .syncAnswer(let bytes): try antiEntropy.receive(answer: bytes, on: id, now: now, &out)
         case .syncEnd:
             guard try antiEntropy.receiveEnd(on: id, &out) else { break }
+            evidence.peerEnded(id)
+            progress.endRound(with: link.node)
             if sender.hasSentQueued(id) { antiEntropy.streamsSent(on: id, &out) }
             return finishRound(id, &out)
         default: break
@@ -177,6 +181,7 @@ struct Replicator {
         _ message: CommitsMessage, outcome: IngestOutcome, from id: LinkID, links: LinkTable,
         now: Instant, _ out: inout Output
     ) {
+        evidence.received(message, outcome: outcome, on: id)
         if outcome.isNews { antiEntropy.receivedNews(on: id) }
         if outcome.hasPurged, links[id]?.peer.canPurge == false {
             antiEntropy.pauseDescent(into: message.scope, on: id, now: now)
@@ -259,20 +264,23 @@ struct Replicator {
     ) {
         let skipped: Set<LogName> = receiver.waits.held(now: now).union(storeBackOff.logs)
         progress.beginRound(with: link.node)
+        evidence.begin(on: link.id, with: link.node, skipping: skipped)
         antiEntropy.begin(
-            on: link, answering: turn, skipping: skipped, links: links, now: now, &out)
+            on: link, answering: turn, skipping: skipped, comparesCounters: evidence.isWanted,
+            links: links, now: now, &out)
     }
 
     /// Records what the store found in one turn, and returns whether both ends are proven in sync.
     mutating func evaluate(
         _ result: ComparisonResult, of session: SyncSession, on link: Link, now: Instant
     ) -> Bool {
+        evidence.compared(result, on: link.id)
         guard let outcome = result.findings(in: session) else { return false }
         switch antiEntropy.evaluate(outcome, on: link.id) {
         case .inSync:
             progress.provenInSync(link.node, now: now)
             return true
-        case .peerLacks(let count): progress.compared(link.node, lacks: count)
+        case .differs: progress.compared(link.node, outcome, as: session.role)
         case .undecided: break
         }
         return false
@@ -296,7 +304,9 @@ struct Replicator {
 
     /// Ends a round if the store has processed everything that the peer sent in it.
     mutating func finishRound(_ id: LinkID, _ out: inout Output) -> AntiEntropy.Action? {
-        receiver.isIdle(id) ? antiEntropy.finishRound(on: id, &out) : nil
+        guard receiver.isIdle(id) else { return nil }
+        evidence.drained(id)
+        return antiEntropy.finishRound(on: id, &out)
     }
 
     mutating func scheduleNextRound(on link: Link, entropy: inout SeededGenerator, now: Instant) {
@@ -334,6 +344,7 @@ struct Replicator {
         if broadcast.graftIfOverdue(id, now: now, &out) { antiEntropy.requestRound(id) }
         let hasDropped: Bool = receiver.dropExpired(
             on: id, liveness: liveness, credentials: &credentials, now: now, &out)
+        if hasDropped { evidence.abandon(id) }
         return hasDropped ? finishRound(id, &out) : nil
     }
 

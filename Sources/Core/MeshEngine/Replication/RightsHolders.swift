@@ -14,8 +14,6 @@ struct RightsHolders {
     private static let syncTimeout: Duration = .seconds(30)
 
     private(set) var directory: RightsDirectory
-    /// Until the first link, the membership only repeats what an earlier process has stored.
-    var hasLinked: Bool = false
     private let own: Certificate
     private var sites: [String: Set<NodeID>]
     private var nodes: [UInt64: NodeID] = [:]
@@ -65,13 +63,6 @@ struct RightsHolders {
                 ? $0.server.node < $1.server.node : $0.serial.lexicographicallyPrecedes($1.serial)
         }
         let servers: [RightsDirectory.Server] = dated.map(\.server)
-        if hasLinked, site == own.ticket.site, !own.ticket.isCentral,
-            servers.contains(where: {
-                $0.state == .former && !directory.servers(of: site).contains($0)
-            })
-        {
-            publish(.awaitingLastSales(true), &out)
-        }
         if servers != directory.servers(of: site) { publish(.site(site, servers), &out) }
     }
 

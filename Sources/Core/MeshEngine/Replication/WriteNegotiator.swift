@@ -37,7 +37,7 @@ struct WriteNegotiator {
 
     mutating func receive(
         _ message: LinkMessage, on link: Link, routes: RightsRoutes, roster: Roster,
-        host: SelfCheck, now: Instant, _ out: inout Output
+        host: SelfCheck, evidence: inout CounterEvidence, now: Instant, _ out: inout Output
     ) throws(PeerFault) {
         let isRevoked: Bool = roster.isSelfRevoked
         switch message {
@@ -52,7 +52,9 @@ struct WriteNegotiator {
                 !rights.holders.directory.isCatchingUp && !host.isDiskFailing && !isRevoked
                 && !routes.membership.isLargeSite
             handover.receive(message, on: link, isAble: isAble, &out)
-        case .catchingUp(let value): catchUp.receive(isCatchingUp: value, on: link, &out)
+        case .catchingUp, .centreConfirmed:
+            catchUp.receive(
+                message, on: link, membership: routes.membership, evidence: &evidence, &out)
         default: try fences.receive(message, on: link, &out)
         }
     }
@@ -81,14 +83,12 @@ struct WriteNegotiator {
         rights.tick(routes: routes, now: now, &out)
     }
 
-    mutating func compared(_ result: ComparisonResult, on id: LinkID) {
-        guard case .outcome(let outcome) = result, let counters = outcome.counters else { return }
-        catchUp.note(counters, on: id)
-    }
-
     mutating func add(_ link: Link, _ out: inout Output) {
-        rights.holders.hasLinked = true
-        catchUp.add(link, directory: rights.holders.directory, &out)
+        let directory: RightsDirectory = rights.holders.directory
+        if directory.inherited == nil {
+            rights.holders.publish(.inherited(directory.predecessors), &out)
+        }
+        if directory.mayLackSales { catchUp.notify(link, now: link.since, &out) }
     }
 
     mutating func remove(_ id: LinkID) {

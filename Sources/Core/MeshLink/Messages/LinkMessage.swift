@@ -74,8 +74,10 @@ package enum LinkMessage: Hashable, Sendable {
     case stopping
     /// The response to `stopping`.
     case acceptsRights(Bool)
-    /// Whether the sender may lack sales, so that agreeing with it proves nothing about counters.
+    /// Whether the sender may lack sales, and therefore wants `centreConfirmed`.
     case catchingUp(Bool)
+    /// The counter scopes in which the sender has all that the centre had; nil for all of them.
+    case centreConfirmed([Scope]?)
     /// What a server says of itself, and how many milliseconds ago it did.
     case report(age: UInt32, [UInt8])
     /// The sender pays for traffic on this link: both ends keep idle traffic low.
@@ -104,6 +106,8 @@ package enum LinkMessage: Hashable, Sendable {
 
     /// Most logs in one `delivered` message.
     package static let deliveredMax = 256
+    /// The most scopes in `centreConfirmed`.
+    package static let confirmedMax: Int = 1024
 
     /// Most certificates in a referral.
     package static let referralsMax = 8
@@ -167,6 +171,7 @@ package enum LinkMessage: Hashable, Sendable {
         case stopping = 102
         case acceptsRights = 104
         case catchingUp = 106
+        case centreConfirmed = 108
     }
 
     /// The type byte and the fields.
@@ -208,6 +213,12 @@ package enum LinkMessage: Hashable, Sendable {
         case .want(let bytes): Self.put(&writer, .want) { $0.append(bytes) }
         case .holding(let bytes): Self.put(&writer, .holding) { $0.append(bytes) }
         case .catchingUp(let value): Self.put(&writer, .catchingUp) { $0.u8(value ? 1 : 0) }
+        case .centreConfirmed(let scopes):
+            Self.put(&writer, .centreConfirmed) { writer in
+                guard let scopes else { return }
+                writer.count(scopes.count)
+                for scope in scopes { writer.scope(scope) }
+            }
         case .stopping: Self.put(&writer, .stopping) { _ in }
         case .acceptsRights(let does): Self.put(&writer, .acceptsRights) { $0.u8(does ? 1 : 0) }
         case .routedRights(let bytes): Self.put(&writer, .routedRights) { $0.append(bytes) }
@@ -292,6 +303,11 @@ package enum LinkMessage: Hashable, Sendable {
         case .window: self = .window(try reader.u32())
         case .want: self = .want(try reader.take(reader.left))
         case .catchingUp: self = .catchingUp(try reader.boolean("catching up"))
+        case .centreConfirmed where reader.left == 0: self = .centreConfirmed(nil)
+        case .centreConfirmed:
+            let count: Int = try reader.count("scopes", limit: Self.confirmedMax)
+            self = .centreConfirmed(
+                try (0..<count).map { _ throws(WireError) in try reader.scope() })
         case .stopping: self = .stopping
         case .acceptsRights: self = .acceptsRights(try reader.boolean("accepts rights"))
         case .routedRights: self = .routedRights(try reader.take(reader.left))

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
+internal import MeshTrust
 
 /// What anti-entropy with one peer has shown about the scopes that decide counter rights.
 package struct CounterComparison: Sendable {
@@ -8,16 +9,23 @@ package struct CounterComparison: Sendable {
     package let counters: Set<Scope>
     /// The scopes that say which counters exist and who holds each share.
     private let basis: Set<Scope>
-    /// The scopes in which both servers have held the same at some moment.
-    package var equal: Set<Scope>
+    /// The scopes in which this server has all that the peer had.
+    package var complete: Set<Scope>
+    /// The scopes that are complete once the streams of this round are stored.
+    package var streamed: Set<Scope> = []
 
-    package init(counters: Set<Scope>, basis: Set<Scope>, equal: Set<Scope>) {
+    package init(counters: Set<Scope>, basis: Set<Scope>, complete: Set<Scope>) {
         self.counters = counters
         self.basis = basis
-        self.equal = equal
+        self.complete = complete
     }
 
-    package var confirmsAll: Bool { equal.isSuperset(of: basis.union(counters)) }
+    package var confirmed: Set<Scope?> { Set<Scope?>(counters.map { $0 } + [nil]).filter(confirms) }
 
-    package func confirms(_ scope: Scope) -> Bool { equal.isSuperset(of: basis.union([scope])) }
+    /// Nil stands for all scopes. A peer outside a group has nothing of that group's scopes.
+    package func confirms(_ scope: Scope?) -> Bool {
+        guard complete.isSuperset(of: basis) else { return false }
+        guard let scope else { return complete.isSuperset(of: counters) }
+        return complete.contains(scope) || (scope.isOfGroup && !counters.contains(scope))
+    }
 }

@@ -46,8 +46,10 @@ package struct RightsDirectory: Sendable {
         case unconfirmed
         /// It lacks nothing of these scopes; nil stands for all.
         case confirmed(Set<Scope>?)
-        /// Whether peers may still be sending the last sales of a former server of this site.
-        case awaitingLastSales(Bool)
+        /// No earlier process has used this server's identity.
+        case firstStart
+        /// This server has the last sales of these former neighbours.
+        case inherited(Set<NodeID>)
         /// The shares of this site that have ever been handed over, by owner.
         case custody([NodeID: ShareCustody])
         /// This server is about to give a share away, and must not use it any more.
@@ -67,7 +69,11 @@ package struct RightsDirectory: Sendable {
     package private(set) var isStarting: Bool = false
     /// Nil unless the database may lack sales. It then lists the scopes that are complete already.
     package private(set) var confirmedScopes: Set<Scope>?
-    package private(set) var isAwaitingLastSales: Bool = false
+    package private(set) var isFirstStart: Bool = false
+    /// The former servers of this shop.
+    package private(set) var predecessors: Set<NodeID> = []
+    /// Nil stands for all predecessors, until a new database or one of 0.3.0 first links.
+    package private(set) var inherited: Set<NodeID>?
     package private(set) var custody: [NodeID: ShareCustody] = [:]
     private var surrendered: [NodeID: ShareCustody] = [:]
 
@@ -77,6 +83,10 @@ package struct RightsDirectory: Sendable {
         switch update {
         case .site(let name, let servers):
             sites[name] = servers
+            if name == site {
+                let former: [Server] = servers.filter { $0.state == .former && !$0.isCentral }
+                predecessors = Set(former.map(\.node)).subtracting([own])
+            }
             if servers.contains(where: { $0.isCentral && $0.state == .former }) {
                 formerCentres.insert(name)
             }
@@ -85,7 +95,8 @@ package struct RightsDirectory: Sendable {
         case .starting(let value): isStarting = value
         case .unconfirmed: confirmedScopes = []
         case .confirmed(let scopes): confirmedScopes = scopes.flatMap { confirmedScopes?.union($0) }
-        case .awaitingLastSales(let value): isAwaitingLastSales = value
+        case .firstStart: isFirstStart = true
+        case .inherited(let nodes): inherited = nodes.union(inherited ?? [])
         case .custody(let shares): custody = shares
         case .surrendered(let share): surrendered[share.owner] = share
         }
@@ -106,7 +117,18 @@ package struct RightsDirectory: Sendable {
         share.holder == own && share.isAccepted && surrendered[share.owner] != share
     }
 
+    /// The present servers of each shop that may hold a scope, or any scope if that is nil.
+    package func shops(holding scope: Scope?) -> [String: [Server]] {
+        var concerned: [String: [Server]] = sites
+        if case .site(let owner)? = scope?.audience { concerned = [owner: servers(of: owner)] }
+        return concerned.mapValues { $0.filter { $0.state != .former && !$0.isCentral } }
+            .filter { !$0.value.isEmpty }
+    }
+
     package var isCatchingUp: Bool { confirmedScopes != nil }
+    package var isAwaitingLastSales: Bool { inherited?.isSuperset(of: predecessors) == false }
+    package var mayLackSales: Bool { isCatchingUp || isAwaitingLastSales }
+    package var isNewcomer: Bool { isFirstStart && predecessors.isEmpty }
 
     /// Whether a scope may show rights that were spent. `succession` then withholds them all.
     package func isCatchingUp(on scope: Scope) -> Bool { confirmedScopes?.contains(scope) == false }

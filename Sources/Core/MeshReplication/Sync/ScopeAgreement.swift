@@ -17,7 +17,7 @@ package struct ScopeAgreement: Sendable {
 
     private let finding: Finding
     private let salt: Salt
-    private let covers: @Sendable (Scope) -> Bool
+    package let covers: @Sendable (Scope) -> Bool
 
     /// Returns nil for a turn that does not compare scopes.
     ///

@@ -35,13 +35,23 @@ package struct SyncSession: Sendable {
         package var held = 0
         /// What the turn shows about single scopes.
         package var scopes: ScopeAgreement?
-        /// The store adds this while it is catching up on counters.
+        /// The store adds this if the session has `comparesCounters`.
         package var counters: CounterComparison?
         /// Neighbours' logs, and the ranges in which superseded cells are missing here.
         package var backfills: [LogName: ClosedRange<UInt64>] = [:]
 
         /// Nothing follows yet.
         package init() {}
+
+        /// Whether the answer to `reply` may add to `theyLack`.
+        package var asksForFrontiers: Bool {
+            reply.parts.contains { part in
+                switch part {
+                case .scopes, .branches, .authors(_, _, false, _): true
+                default: false
+                }
+            }
+        }
     }
 
     /// Which end this is.
@@ -53,6 +63,7 @@ package struct SyncSession: Sendable {
     package var sites: Set<String>?
     /// Scopes in which only frontiers are compared. Both ends still send the tails of their logs.
     package var withoutDescent: Set<Scope> = []
+    package var comparesCounters: Bool = false
 
     let salt: Salt
     package let mayShare: @Sendable (Scope) -> Bool
@@ -324,6 +335,7 @@ extension SyncSession {
             if hash == 0 {
                 for state in trie.states(under: child) where state.frontier > 0 {
                     outcome.streams.append(.tail(scope, state.author, after: 0))
+                    if !scope.isOfMesh { outcome.theyLack.add(state.frontier) }
                 }
             } else {
                 add(describe(trie, child, at: number), &outcome)

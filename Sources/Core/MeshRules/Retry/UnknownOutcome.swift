@@ -17,12 +17,13 @@ extension UnknownOutcome: CustomStringConvertible {
     package var description: String {
         let cause: String =
             switch self {
-            case .rightsElsewhere(let shortage): "\(shortage)"
+            case .rightsElsewhere(let shortage):
+                "\(shortage); if the server with the rights stays switched off, find it with 'meshctl rights status' and run at its site: meshctl rights release NAME"
             case .partlyReplicated:
                 "another server has applied this request, and only part of it has arrived here"
             case .catchingUp: "this server is catching up, and may not know the counter's value"
             case .rightsUnconfirmed:
-                "this server is catching up, and sells with a floor only once a peer has confirmed its counters (run: meshctl rights status)"
+                "this server is catching up, and sells with a floor only once its peers have confirmed its counters; if one stays unreachable, run here: meshctl rights resume"
             case .attemptWaiting: "another attempt of this request is waiting at this server"
             case .notFenced:
                 "this server would refuse the request, but not every server of the site has ruled out an earlier attempt (run: meshctl peers)"

@@ -50,7 +50,7 @@ public struct RightsService: Sendable {
     @discardableResult
     public func resume() async throws(MeshError) -> SiteRightsView {
         try await store.readers.perform {
-            store.rights.confirm(nil)
+            try store.rights.resume()
             return try survey()
         }
     }
@@ -148,6 +148,6 @@ public struct RightsService: Sendable {
         return SiteRightsView(
             servers: servers, heir: try directory.heir.map { try name(of: $0.node) },
             complete: isComplete,
-            catchingUp: directory.isCatchingUp ? try name(of: store.author.node) : nil)
+            catchingUp: directory.mayLackSales ? try name(of: store.author.node) : nil)
     }
 }

@@ -14,9 +14,15 @@ package struct CopyNote {
 
     package init(_ store: Store) { self.store = store }
 
+    /// - Parameter origin: replaces the copy ID for counter rights, because it survives `chown`.
+    package func identify(origin: String?, isFirstStart: Bool) {
+        store.present.withLock { $0.originID = origin.map { SeriesAllocator.hash($0) } }
+        if isFirstStart { store.rights.apply(.firstStart) }
+    }
+
     private var identity: CopyIdentity {
         CopyIdentity(
-            copyID: store.present.withLock { $0.copyID },
+            copyID: store.present.withLock { $0.originID ?? $0.copyID },
             certificate: store.identity.certificate.encoded,
             isRefilling: store.accessScopes.isNewOrRestored)
     }

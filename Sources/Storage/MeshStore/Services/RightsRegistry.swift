@@ -11,6 +11,8 @@ internal import Synchronization
 package struct RightsRegistry: Sendable {
     private static let commonPrefix: String = "rights-"
     private static let prefix: String = "rights-released/"
+    /// The note holds the version 1, and then node IDs.
+    private static let inheritedNote: [UInt8] = Array("inherited".utf8)
     private static let pageSize: Int = 500
     private static let releasesMax: Int = 1024
 
@@ -66,11 +68,11 @@ package struct RightsRegistry: Sendable {
 
     // MARK: Catching up
 
-    /// What a turn of anti-entropy shows about the counters; nil unless this server is catching up.
+    /// What a turn of anti-entropy shows about the counters; nil unless the session asks.
     package func compare(_ agreement: ScopeAgreement?, of session: SyncSession) throws
         -> CounterComparison?
     {
-        guard let agreement, directory.isCatchingUp else { return nil }
+        guard let agreement, session.comparesCounters else { return nil }
         func equal(among scopes: Set<Scope>) throws -> Set<Scope> {
             try store.consult { index in
                 try scopes.filter { try agreement.isEqual($0, in: index) == true }
@@ -84,12 +86,42 @@ package struct RightsRegistry: Sendable {
             for case .site(let site) in try store.scopes().map(\.audience) { sites.insert(site) }
         }
         let counters: Set<Scope> = Set(try sites.flatMap(counterScopes).filter(session.mayShare))
-        return CounterComparison(
-            counters: counters, basis: basis, equal: equalBasis.union(try equal(among: counters)))
+        var comparison = CounterComparison(
+            counters: counters, basis: basis, complete: equalBasis.union(try equal(among: counters))
+        )
+        // A rebuild leaves holes in logs, which no stream of their ends fills.
+        let holes: MissingRecords? = store.recovery.withLock { $0 }?.missing
+        comparison.streamed = counters.union([scope]).filter {
+            agreement.covers($0) && holes?.mayAffect($0) != true
+        }
+        return comparison
     }
 
     /// Lets this server use its rights without a peer's confirmation; nil stands for all scopes.
     package func confirm(_ scopes: Set<Scope>?) { publish(.confirmed(scopes)) }
+
+    /// Ends every wait for sales, at an operator's request.
+    package func resume() throws {
+        confirm(nil)
+        publish(.inherited(directory.predecessors))
+        try saveInherited()
+    }
+
+    package func saveInherited() throws {
+        guard let nodes = directory.inherited, store.suspension == nil else { return }
+        try store.notes.keep(
+            .copy, Self.inheritedNote, value: [1] + nodes.sorted().flatMap(\.array))
+    }
+
+    package func loadInherited() throws {
+        guard let note = try store.notes.all(.copy, named: [Self.inheritedNote]).first else {
+            return
+        }
+        let nodes: [NodeID] = stride(from: 1, to: note.value.count, by: 32).compactMap {
+            NodeID(Array(note.value[$0...].prefix(32)))
+        }
+        publish(.inherited(Set(nodes)))
+    }
 
     // MARK: Handovers
 

@@ -49,6 +49,7 @@ final class SimulatedNode {
     var isClone: Bool = false
     /// Changes when the database is replaced by another file, but not with an image of the disk.
     var inode: Int = 0
+    private var wasOpened: Bool = false
     /// Whether the machine never starts again.
     var isRetired: Bool = false
     /// Whether its database has been corrupted. A repair does not reset this.
@@ -121,6 +122,8 @@ final class SimulatedNode {
             }
         } catch { throw StoreError(error) }
         storage.store.identifyCopy(as: "\(inode)")
+        CopyNote(storage.store).identify(origin: nil, isFirstStart: !wasOpened && !isClone)
+        wasOpened = true
         storage.store.beat(at: memory?.wall ?? clock.wall)
         return storage
     }

@@ -32,7 +32,7 @@ struct AntiEntropy {
     /// What a turn has shown.
     enum Finding: Equatable {
         case inSync
-        case peerLacks(records: UInt64)
+        case differs
         case undecided
     }
 
@@ -130,7 +130,8 @@ struct AntiEntropy {
     ///   - turn: the initiator's first turn; nil if this end initiates.
     ///   - logs: those that cannot be stored at present, and that the peer should not send.
     mutating func begin(
-        on link: Link, answering turn: SyncTurn?, skipping logs: Set<LogName>, links: LinkTable,
+        on link: Link, answering turn: SyncTurn?, skipping logs: Set<LogName>,
+        comparesCounters: Bool, links: LinkTable,
         now: Instant, _ out: inout Output
     ) {
         guard var state = states[link.id] else { return }
@@ -146,6 +147,7 @@ struct AntiEntropy {
             role: turn == nil ? .initiator : .responder, salt: peer.salt,
             round: state.initiator?.begun ?? 0, held: logs, wasShared: links.everShared(on: link),
             mayShare: { own.allows(.read, $0) && peer.replicates($0) })
+        session.comparesCounters = comparesCounters
         session.sites = peer.certificate.readableSites
         session.withoutDescent = state.descentPauses.scopes(at: now)
         out.request(.compare(link.id, session, turn))
@@ -182,9 +184,7 @@ struct AntiEntropy {
             if states[id]?.coverage.add(of: outcome.windows) == true { return .inSync }
         } else {
             if !outcome.reply.parts.isEmpty { states[id]?.coverage.restart() }
-            if outcome.theyLack > 0 {
-                return .peerLacks(records: outcome.theyLack)
-            }
+            return .differs
         }
         return .undecided
     }
