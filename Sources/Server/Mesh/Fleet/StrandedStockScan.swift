@@ -22,10 +22,16 @@ struct StrandedStockScan: Sendable {
         let reporter: NodeID? = directory.members.first { !$0.isUnreachable }?.node
         var current: [UInt64: UInt64] =
             reporter == store.author.node && !directory.isStarting ? directory.blockers : [:]
-        waitingSince = directory.isCatchingUp || directory.isSuspended ? waitingSince ?? now : nil
+        waitingSince = directory.mayLackSales || directory.isSuspended ? waitingSince ?? now : nil
         if let waitingSince, now.since(waitingSince) >= Self.interval {
             let own: UInt64 = CounterCell.Transfer.name(of: store.author.node)
-            current[own] = own
+            let scopes: [Scope] = try store.rights.counterScopes(of: store.appSite)
+            if directory.isSuspended || scopes.contains(where: directory.isCatchingUp) {
+                current[own] = own
+            }
+            for node in directory.predecessors {
+                current[CounterCell.Transfer.name(of: node)] = own
+            }
         }
         guard current != blockers || next <= now else { return }
         blockers = current
