@@ -52,6 +52,7 @@ struct Meshctl: AsyncParsableCommand {
                 subcommands: [
                     Status.self, Peers.self, Sites.self, Check.self, Why.self, Discovery.self,
                     Ask.self, DigestCommand.self, UICommand.self, BridgeCommand.self,
+                    IncidentsCommand.self,
                 ]),
             CommandGroup(
                 name: "Maintenance",

@@ -53,7 +53,7 @@ package struct Assessment: Sendable {
             notices.append(HealthIssue(.siteVacant, server.name))
         }
         let bySite = Dictionary(grouping: notices) { String($0.subject.prefix { $0 != "/" }) }
-            .merging(connectorIssues) { $0 + $1 }
+            .merging(sharedIssues) { $0 + $1 }
         let sites = members.map { SiteHealth($0.key, $0.value, notices: bySite[$0.key] ?? []) }
         return SiteHealth.Verdict.allCases.flatMap { verdict in
             sites.filter { $0.verdict == verdict }.sorted { $0.site < $1.site }
@@ -62,6 +62,11 @@ package struct Assessment: Sendable {
 
     /// The issues of connectors, by site. They concern a site, and none of its servers.
     package var connectorIssues: [String: [HealthIssue]] { facts.connectorIssues() }
+
+    /// An incident belongs to its site too, because it outlasts the server that caused it.
+    private var sharedIssues: [String: [HealthIssue]] {
+        facts.incidents.merging(connectorIssues, uniquingKeysWith: +)
+    }
 
     /// What the operator of this server's site should look at, this server's issues first.
     package var siteIssues: [HealthIssue] {
@@ -88,7 +93,7 @@ package struct Assessment: Sendable {
         if facts.own.isCentral, facts.hasMembers, !facts.hasLinks {
             issues.append(HealthIssue(.noPeers, facts.own.name))
         }
-        return issues + notices + connectorIssues[facts.own.standing.site, default: []]
+        return issues + notices + sharedIssues[facts.own.standing.site, default: []]
     }
 
     /// `siteIssues`, and the known issues of those among `others` that respond from other sites.
@@ -96,7 +101,7 @@ package struct Assessment: Sendable {
         let home = facts.own.standing.site
         let far = others.filter { $0.standing.site != home && $0.standing.state == .alive }
             .flatMap(\.issues)
-        let bySite: [String: [HealthIssue]] = connectorIssues
+        let bySite: [String: [HealthIssue]] = sharedIssues
         let connectors: [HealthIssue] = Set(others.map(\.standing.site)).subtracting([home])
             .sorted().flatMap { bySite[$0] ?? [] }
         let known: [HealthIssue] = far.filter { $0.code.kind == .fault || $0.code.kind == .stall }

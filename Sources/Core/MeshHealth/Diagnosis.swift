@@ -103,6 +103,19 @@ package struct Diagnosis {
         return bySite.values.compactMap(\.first).min { $0.subject < $1.subject } ?? cause
     }
 
+    /// Replaces a good result with an open incident of its subject: a server, scope or namespace.
+    package func includingIncidents(after cause: HealthIssue) -> HealthIssue {
+        guard cause.code == .inSync || cause.code == .relayed else { return cause }
+        let scope: Scope? = Scope(cause.subject)
+        var sites: [String] = facts.incidents.keys.sorted()
+        if case .site(let site) = scope?.audience { sites = [site] }
+        return sites.flatMap { facts.incidents[$0] ?? [] }.first { issue in
+            let namespaces = (issue.text(.namespace) ?? "").split { $0 == "," || $0 == " " }
+            return issue.subject == cause.subject
+                || namespaces.contains { $0 == scope?.namespace ?? cause.subject }
+        } ?? cause
+    }
+
     /// Diagnoses a dialled address, and the server behind it if the last dial succeeded.
     package func address(_ address: AddressFacts) -> HealthIssue {
         if let failure = Self.failure(of: address, subject: address.address) { return failure }

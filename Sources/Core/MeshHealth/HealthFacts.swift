@@ -99,6 +99,8 @@ package struct HealthFacts: Sendable {
     package var connectors: [String: [ConnectorFacts]] = [:]
     /// What this server's clients experience.
     package var clients: ClientFacts = ClientFacts()
+    /// The open incidents, by site.
+    package var incidents: [String: [HealthIssue]] = [:]
     /// Every other known server.
     package var peers: [ServerFacts] = []
     /// Whether the centre is reachable.

@@ -21,6 +21,7 @@ package struct HealthIssue: Hashable, Sendable {
         case issuesOmitted = "issues_omitted"
         case siteVacant = "site_vacant"
         case stockStranded = "stock_stranded"
+        case incident
         // Clients.
         case urlFailing = "url_failing"
         case requestsRefused = "requests_refused"

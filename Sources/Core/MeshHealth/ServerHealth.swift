@@ -82,7 +82,7 @@ extension HealthIssue.Code {
         case .away, .suspect, .linkBlocked, .centreUnreachable, .noPeers, .seedSilent, .siteVacant,
             .notObserved, .neighbourUnreachable:
             .link
-        case .unsent, .behind, .silent, .syncPending, .stockStranded, .notReady: .records
+        case .unsent, .behind, .silent, .syncPending, .stockStranded, .notReady, .incident: .records
         case .issuesOmitted: nil
         case .contentBehind, .contentFailed: .content
         case .clockWrong: .clock

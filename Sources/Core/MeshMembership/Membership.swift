@@ -448,6 +448,7 @@ package struct Membership: Sendable {
     private mutating func receiveOwn(_ other: Presence, now: Instant) {
         guard other.version >= presence.version, other != presence else { return }
         guard other.isAuthentic(in: identity.mesh) else { return counters.add(.presenceForged) }
+        counters.add(.superseded)
         supersede(other.version, now: now)
     }
 

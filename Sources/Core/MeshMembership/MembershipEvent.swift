@@ -22,6 +22,7 @@ package enum MembershipEvent: String, CaseIterable, Sendable {
     case rumourOverLimit = "membership_rumour_over_limit"
     case rumourRevoked = "membership_rumour_revoked"
     case rumourUnknown = "membership_rumour_unknown"
+    case superseded = "membership_superseded"
     case vouchForged = "membership_vouch_forged"
 
     init(_ refusal: DatagramKeys.Refusal) {

@@ -205,6 +205,7 @@ package struct Conclusion: Sendable {
     package var historyGaps: HistoryGaps = HistoryGaps()
     /// The input of the next transaction.
     package var cache: RuleCache = RuleCache()
+    package var findings: Findings = Findings()
     /// What was counted.
     package var counts = RuleCounts()
 }

@@ -272,6 +272,7 @@ package struct RecordTransaction: Sendable {
                 in: &work, followUps: &followUps)
         }
         if let job = followUps.takeLogRemoval() { return wait(.removingLogs(job), job.needs) }
+        conclusion.findings = DamageDetector.finish(&work, input: input)
         conclusion.committed = writer.committed
         conclusion.life = writer.author.current.life
         conclusion.stamp = writer.author.stamp

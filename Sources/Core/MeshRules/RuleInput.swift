@@ -75,6 +75,7 @@ package struct RuleInput: Sendable {
     package var copyID: UInt64 = 0
     /// Whether this is the first transaction on a database that is behind the machine's start mark.
     package var wasRolledBack: Bool = false
+    package var findings: Findings = Findings()
     /// What the last transaction concluded.
     package var deferredClaims: DeferredClaims = DeferredClaims()
     /// What the last transaction concluded, or the store held when it was opened.

@@ -17,8 +17,7 @@ struct Workspace {
     /// The metrics of the changes so far.
     var counts: RuleCounts = RuleCounts()
     var cache: RuleCache = RuleCache()
-    /// The damage that this transaction has found, by incident ID.
-    var incidents: [String: Incident] = [:]
+    var findings: Findings = Findings()
     private var shares: UndoShare.Finder = UndoShare.Finder()
     private var purgeLists: [KeyName: PurgeList] = [:]
 

@@ -17,7 +17,7 @@ final class Resources: Sendable {
         FleetChangeResource.routes, RootResource.routes, RevocationResource.routes,
         ChannelResource.routes, ReleaseResource.routes, CallerResource.routes,
         ActivityResource.routes, TLSResource.routes, RightsResource.routes, FileResource.routes,
-        ReleaseFilesResource.routes, ContentPassResource.routes,
+        ReleaseFilesResource.routes, ContentPassResource.routes, IncidentResource.routes,
         PairingResource.routes,
     ]
 
@@ -82,6 +82,7 @@ final class Resources: Sendable {
     var rights: RightsResource {
         RightsResource(service: node.records.rights, remote: RemoteRights(node.fleet))
     }
+    var incidents: IncidentService { node.records.incidents }
     var backups: BackupResource { BackupResource(backups: node.backups) }
     var tls: TLSResource { TLSResource(directory: node.tlsDirectory) }
     var metrics: MetricsResource {

@@ -16,12 +16,14 @@ package struct EngineDriver {
     private let rebalancer: RightsRebalancer
     private let catchUp: CatchUpMonitor
     private let shares: ShareMover
+    private let incidents: IncidentPublisher
 
     init(
         _ engine: Engine, store: Store, scheduler: any RuntimeScheduler,
         requests: StoreRequestQueue, writes: WriteCoordinator, rebalancer: RightsRebalancer,
         catchUp: CatchUpMonitor, shares: ShareMover
     ) {
+        incidents = IncidentPublisher(store: store)
         self.catchUp = catchUp
         self.shares = shares
         self.rebalancer = rebalancer
@@ -34,6 +36,10 @@ package struct EngineDriver {
         let effects: [Effect] = engine.step(input, at: scheduler.now)
         var rest: ArraySlice<Effect> = effects[...]
         while let effect = rest.popFirst() { perform(effect, followedBy: &rest, on: host) }
+        if case .duplicateBeaconReceived = input { incidents.noteClone() }
+        if case .tick = input, let pass = incidents.nextPass(of: engine, now: scheduler.now) {
+            scheduler.runStoreWork(mayBlock: true, pass)
+        }
         if case .tick = input, let pass = catchUp.nextPass(of: engine) {
             scheduler.runStoreWork(mayBlock: true, pass)
         }

@@ -85,6 +85,7 @@ package final class NodeRuntime: Sendable {
         for input in try Startup(store: store).run() { scheduler.post(input) }
         catchUp.reportLastFailure()
         if store.rights.directory.isFirstStart { scheduler.post(.rightsChanged(.firstStart)) }
+        store.attempt("read the unpublished incidents", IncidentLog(store).loadFindings)
         if let scopes = store.rights.directory.confirmedScopes {
             scheduler.post(.rightsChanged(.unconfirmed))
             scheduler.post(.rightsChanged(.confirmed(scopes)))

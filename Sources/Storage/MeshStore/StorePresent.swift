@@ -25,6 +25,8 @@ struct ProcessState {
     var deferredClaims: DeferredClaims = DeferredClaims()
     var historyGaps: HistoryGaps = HistoryGaps()
     var ruleCache: RuleCache = RuleCache()
+    var findings: Findings = Findings()
+    var incidentRevisions: IncidentLog.Revisions = IncidentLog.Revisions()
 
     init(_ start: StartDecision) {
         (life, written, epoch) = (start.life, start.written, start.epoch)
@@ -40,6 +42,17 @@ struct ProcessState {
         deferredClaims = conclusion.deferredClaims
         historyGaps = conclusion.historyGaps
         ruleCache = conclusion.cache
+        findings.add(conclusion.findings)
+        incidentRevisions.note(conclusion.touched)
+    }
+
+    func pass(to input: inout RuleInput) {
+        input.deferredClaims = deferredClaims
+        input.historyGaps = historyGaps
+        input.copyID = copyID
+        input.wasRolledBack = wasRolledBack
+        input.cache = ruleCache
+        input.findings = findings
     }
 
     mutating func begin(_ next: Life) {
@@ -95,11 +108,7 @@ extension Store {
         }
         input.missing = accessScopes.missing
         input.isNewOrRestored = accessScopes.isNewOrRestored
-        present.withLock {
-            (input.deferredClaims, input.historyGaps) = ($0.deferredClaims, $0.historyGaps)
-            (input.copyID, input.wasRolledBack) = ($0.copyID, $0.wasRolledBack)
-            input.cache = $0.ruleCache
-        }
+        present.withLock { $0.pass(to: &input) }
         return input
     }
 

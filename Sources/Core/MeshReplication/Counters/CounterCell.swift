@@ -98,10 +98,14 @@ package struct CounterCell: Hashable, Sendable {
     }
 
     /// The record that holds the cell.
-    package func record(_ key: RecordKey, stamp: HybridTime) -> Record {
-        Record(
+    package func record(_ key: RecordKey, stamp: HybridTime, adding field: Extensions.Field? = nil)
+        -> Record
+    {
+        let own: Extensions = RightsClaim.adding(
+            claims, to: Cancellation.extensions(of: cancellations))
+        return Record(
             kind: .put, stamp: stamp, key: key, context: .empty, contentType: "", body: encoded,
-            extensions: RightsClaim.adding(claims, to: Cancellation.extensions(of: cancellations)))
+            extensions: field.map(own.setting) ?? own)
     }
 
     /// Whether peers accept the cell. One that they refuse blocks its author's log.

@@ -33,6 +33,10 @@ struct ForkEvidence {
         work.counts.forks += 1
         outcome.isFork = true
         outcome.provenTo = work.head(log).provenTo
+        if let first = work.head(log).forksAt {
+            let last: UInt64 = max(first, work.head(log).provenTo)
+            work.findings[.fork, of: log.author.node].add(first...last, of: log)
+        }
         if case .began(let sequence) = news {
             followUps.restoreRecords(supersededBy: sequence...Dot.sequenceMax, of: log)
         }

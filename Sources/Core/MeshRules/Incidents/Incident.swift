@@ -1,36 +1,184 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
-internal import MeshReplication
+package import MeshReplication
 
-/// Damage to data that an administrator has to look at.
+/// Damage of one kind to the writes of one server. The article `RecordFormat` has the layout.
 package struct Incident: Hashable, Sendable {
+    /// Raw values are part of the API and of the record.
     package enum Kind: String, CaseIterable, Sendable {
-        case rollback
-        case fork
-        case clone
+        case rollback, fork, clone, discarded
         case floorBreached = "floor_breached"
         case numberRepeated = "number_repeated"
-        case discarded
     }
 
+    /// An affected record. It holds no key, because no erasure reaches a system scope.
+    package struct Item: Hashable, Sendable {
+        package let scope: Scope
+        package let dot: Dot
+        /// This is zero if the key was not known.
+        package var keyHash: UInt64 = 0
+        package var number: SerialNumber?
+
+        package static func hash(of key: RecordKey, in scope: Scope) -> UInt64 {
+            SeriesAllocator.hash("\(scope) \(key)")
+        }
+    }
+
+    package static let keyPrefix: String = "incident/"
+    package static let retentionMilliseconds: UInt64 = 30 * 86_400_000
+    private static let itemsMax: Int = 50
+    private static let reportersMax: Int = 16
+    private static let rangesMax: Int = 1024
+
     package let kind: Kind
-    /// The server whose writes are affected.
     package let server: NodeID
+    /// When damage was last found, in milliseconds since 1970.
+    package var noticed: UInt64 = 0
+    package var acknowledgedAt: UInt64?
+    package var reporters: Set<NodeID> = []
+    package private(set) var items: [Item] = []
+    /// Each affected record has one point, which is the same on every server.
+    private var points: RangeSet<UInt64> = RangeSet()
 
     package init(_ kind: Kind, of server: NodeID) {
         self.kind = kind
         self.server = server
     }
 
+    /// Each minute in which a clone runs counts as new damage.
+    package init(cloneOf server: NodeID, at milliseconds: UInt64) {
+        self.init(.clone, of: server)
+        let minute: UInt64 = milliseconds / 60_000
+        noticed = milliseconds
+        points = RangeSet(minute..<minute + 1)
+    }
+
     /// Every server derives the same ID for the same damage.
     package var id: String { "\(kind.rawValue)-\(server.description.prefix(8))" }
-}
+    package var key: String { "\(Self.keyPrefix)\(kind.rawValue)/\(server)" }
+    package var count: UInt64 { points.ranges.reduce(0) { $0 + ($1.upperBound - $1.lowerBound) } }
+    package var isCountComplete: Bool { points.ranges.count < Self.rangesMax }
 
-extension Workspace {
-    /// Adds a record to the incident of its author. Reporting it again changes nothing.
-    mutating func report(_ kind: Incident.Kind, _ key: RecordKey, in scope: Scope, at dot: Dot) {
-        let incident = Incident(kind, of: dot.author.node)
-        incidents[incident.id] = incident
+    package func hasExpired(at milliseconds: UInt64) -> Bool {
+        acknowledgedAt.map { milliseconds - min($0, milliseconds) > Self.retentionMilliseconds }
+            ?? false
+    }
+
+    package mutating func add(
+        _ key: RecordKey, in scope: Scope, at dot: Dot, number: SerialNumber? = nil
+    ) {
+        addPoints(dot.sequence...dot.sequence, of: dot.author, in: scope)
+        list(Item(scope: scope, dot: dot, keyHash: Item.hash(of: key, in: scope), number: number))
+    }
+
+    /// Adds records whose keys are not at hand.
+    mutating func add(_ sequences: ClosedRange<UInt64>, of log: LogName) {
+        addPoints(sequences, of: log.author, in: log.scope)
+        for sequence in sequences.prefix(Self.itemsMax) {
+            list(Item(scope: log.scope, dot: Dot(author: log.author, sequence: sequence)))
+        }
+    }
+
+    private mutating func addPoints(_ run: ClosedRange<UInt64>, of author: Author, in scope: Scope)
+    {
+        // Bounded: the base is below 2^62, and a sequence number below 2^63.
+        let base: UInt64 = SeriesAllocator.hash("\(scope) \(author.life.value)") >> 2
+        if isCountComplete {
+            points.insert(contentsOf: base + run.lowerBound..<base + run.upperBound + 1)
+        }
+    }
+
+    private mutating func list(_ item: Item) {
+        let known: Int? = items.firstIndex {
+            $0.dot == item.dot && $0.scope == item.scope
+                && ($0.keyHash == item.keyHash || min($0.keyHash, item.keyHash) == 0)
+        }
+        if let known, item.keyHash != 0 { items[known] = item }
+        if known == nil, items.count < Self.itemsMax { items.append(item) }
+    }
+
+    /// Joins versions of one incident. It is open if any of them has unacknowledged damage.
+    package static func merged(_ versions: [Incident]) -> Incident? {
+        guard let first = versions.first else { return nil }
+        var all: Incident = Incident(first.kind, of: first.server)
+        var accepted: RangeSet<UInt64> = RangeSet()
+        for version in versions.sorted(by: { $0.noticed > $1.noticed }) {
+            all.noticed = max(all.noticed, version.noticed)
+            for range in version.points.ranges where all.isCountComplete {
+                all.points.insert(contentsOf: range)
+            }
+            all.reporters = Set(
+                all.reporters.union(version.reporters).sorted().prefix(reportersMax))
+            for item in version.items { all.list(item) }
+            if version.acknowledgedAt != nil { accepted.formUnion(version.points) }
+        }
+        if versions.allSatisfy({ $0.points.subtracting(accepted).isEmpty }) {
+            all.acknowledgedAt = versions.compactMap(\.acknowledgedAt).max()
+        }
+        return all
+    }
+
+    /// What has to replace the stored incident; nil if that knows all of this damage.
+    package func updating(_ stored: Incident?) -> Incident? {
+        guard let stored else { return self }
+        let all: Incident? = Self.merged([self, stored])
+        if points.subtracting(stored.points).isEmpty {
+            return stored.acknowledgedAt == nil && all?.reporters != stored.reporters ? all : nil
+        }
+        return stored.hasExpired(at: noticed) ? self : all
+    }
+
+    // MARK: Encoding
+
+    package var encoded: [UInt8] {
+        var writer: WireWriter = WireWriter()
+        writer.short(kind.rawValue.utf8)
+        writer.append(server)
+        writer.u64(noticed)
+        writer.u64(acknowledgedAt ?? 0)
+        writer.count(reporters.count)
+        for reporter in reporters.sorted() { writer.append(reporter) }
+        writer.count(points.ranges.count)
+        for range in points.ranges {
+            writer.u64(range.lowerBound)
+            writer.u64(range.upperBound)
+        }
+        writer.count(items.count)
+        for item in items {
+            writer.scope(item.scope)
+            writer.u64(item.dot.author.life.value)
+            writer.u64(item.dot.sequence)
+            writer.u64(item.keyHash)
+            writer.u8(item.number == nil ? 0 : 1)
+            item.number?.encode(to: &writer)
+        }
+        return writer.bytes
+    }
+
+    package init(from reader: inout WireReader) throws(WireError) {
+        guard let kind = Kind(rawValue: try reader.name("kind")) else { throw .invalid("kind") }
+        self.init(kind, of: try reader.bytes32())
+        noticed = try reader.u64()
+        let time: UInt64 = try reader.u64()
+        acknowledgedAt = time == 0 ? nil : time
+        for _ in 0..<(try reader.count("reporters", limit: Self.reportersMax)) {
+            reporters.insert(try reader.bytes32())
+        }
+        for _ in 0..<(try reader.count("ranges", limit: Self.rangesMax)) {
+            let start: UInt64 = try reader.u64()
+            let end: UInt64 = try reader.u64()
+            guard start < end else { throw .invalid("range") }
+            points.insert(contentsOf: start..<end)
+        }
+        for _ in 0..<(try reader.count("items", limit: Self.itemsMax)) {
+            let scope: Scope = try reader.scope()
+            let author: Author = Author(node: server, life: Life(try reader.u64()))
+            let dot: Dot = Dot(author: author, sequence: try reader.u64())
+            guard (1...Dot.sequenceMax).contains(dot.sequence) else { throw .invalid("sequence") }
+            var item: Item = Item(scope: scope, dot: dot, keyHash: try reader.u64())
+            if try reader.u8() != 0 { item.number = try SerialNumber(from: &reader) }
+            items.append(item)
+        }
     }
 }

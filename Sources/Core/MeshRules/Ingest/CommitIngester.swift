@@ -14,6 +14,7 @@ struct CommitIngester {
     private let validator: CommitValidator
     private let evidence: ForkEvidence
     private let forks: ForkResolver
+    private let damage: DamageDetector
     private var merger: CommitMerger
     private(set) var gaps: GapTracker
 
@@ -22,6 +23,7 @@ struct CommitIngester {
         validator = CommitValidator(context, wallMilliseconds: input.wall)
         evidence = ForkEvidence(mesh: context.mesh)
         forks = ForkResolver(node: context.node, mesh: context.mesh)
+        damage = DamageDetector(node: context.node, missing: input.missing)
         merger = CommitMerger(context, input: input)
         gaps = GapTracker(input.historyGaps, isNewOrRestored: input.isNewOrRestored)
     }
@@ -38,6 +40,7 @@ struct CommitIngester {
         needs.families.insert(FamilyName(scope: scope, node: node))
         if let name = BuiltIn.policyKey(of: scope.namespace) { needs.keys.insert(name) }
         PurgeFilter.addNeeds(of: message, to: &needs)
+        if node == context.node { DamageDetector.addNeeds(ofOwn: records, in: scope, to: &needs) }
         let forks = ForkResolver(node: context.node, mesh: context.mesh)
         var ranges: [ClosedRange<UInt64>] = []
         for (commit, list) in zip(message.commits, records) {
@@ -276,6 +279,9 @@ struct CommitIngester {
                 evidence.checkAdjacentCommits(
                     of: admitted.commit, in: &work, followUps: &followUps, outcome: &outcome)
             }
+            if rivals.contains(where: { !work.isStray($0.header, in: context.mesh) }) {
+                damage.inspect(contested: admitted, in: &work)
+            }
             if !rivals.isEmpty,
                 !forks.resolve(
                     admitted, against: rivals, author: &author, in: &work,
@@ -292,9 +298,11 @@ struct CommitIngester {
                 RecordRescue.rescueRows(
                     displacedBy: admitted, author: &author, in: &work, followUps: &followUps)
             }
+            let storedBefore: Int = outcome.stored
             merger.merge(
                 admitted, into: stored, isFill: isFill, in: &work, followUps: &followUps,
                 outcome: &outcome)
+            if !isFill, outcome.stored > storedBefore { damage.inspect(new: admitted, in: &work) }
             last = index
         }
         return last.map { commits[$0].commit }

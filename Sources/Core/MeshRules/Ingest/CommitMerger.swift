@@ -102,6 +102,10 @@ struct CommitMerger {
             }
             work.insert(held, in: scope, bytes: bytes)
             followUps.noteLive(held.record, of: scope, root: root, in: &work)
+            if held.merge == .counter {
+                let counter: KeyName = KeyName(scope: scope, key: held.record.key)
+                FloorBreach.watch(counter, before: live, at: node, in: &work)
+            }
             outcome.stored += 1
             return true
         }

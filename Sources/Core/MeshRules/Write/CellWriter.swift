@@ -30,8 +30,10 @@ struct CellWriter {
         return cell
     }
 
+    /// - Parameter hasFloor: This is nil unless the cell records a decrement.
     func append(
-        _ cell: CounterCell, of counter: KeyName, at dot: Dot, with writer: inout LogWriter,
+        _ cell: CounterCell, of counter: KeyName, at dot: Dot, hasFloor: Bool? = nil,
+        with writer: inout LogWriter,
         in work: inout Workspace, followUps: inout FollowUps
     ) {
         // A duplicate increment that has just left the recent list may be due for cancellation.
@@ -40,8 +42,11 @@ struct CellWriter {
         }
         let stamp: HybridTime = writer.author.nextStamp(
             for: counter.key, after: erasures[counter.scope])
+        let usesFloor: Bool =
+            hasFloor ?? FloorBreach.usesFloor(dot.author.node, among: work.live(counter))
         writer.append(
-            cell.record(counter.key, stamp: stamp), at: dot, merge: .counter, to: counter.scope,
+            cell.record(counter.key, stamp: stamp, adding: usesFloor ? FloorBreach.field : nil),
+            at: dot, merge: .counter, to: counter.scope,
             in: &work, followUps: &followUps)
     }
 

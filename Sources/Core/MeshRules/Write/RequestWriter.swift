@@ -22,6 +22,7 @@ struct RequestWriter {
         let number: SerialNumber?
         /// Whether nothing is known of the key before the write.
         let isNewKey: Bool
+        let effect: Write.Effect
     }
 
     private let admission: WriteAdmission
@@ -167,7 +168,8 @@ struct RequestWriter {
             let key: RecordKey = part.writes[index].key
             let target = Target(
                 key: key, scope: part.scope, policy: policy.id, merge: merge,
-                number: plan.numbers[index], isNewKey: work.live(key, in: part.scope).isEmpty)
+                number: plan.numbers[index], isNewKey: work.live(key, in: part.scope).isEmpty,
+                effect: part.writes[index].effect)
             receipts.append(
                 apply(
                     step: index, of: plan, to: target, with: &writer, in: &work,
@@ -219,7 +221,11 @@ struct RequestWriter {
             // If the cell cannot list the transfers, the rights stay here until they are requested.
             let transfers = plan.spread(for: key).transfers(of: increment.amount, key: key)
             if !transfers.isEmpty { cell = cell.giving(transfers) ?? cell }
-            cells.append(cell, of: name, at: dot, with: &writer, in: &work, followUps: &followUps)
+            let hasFloor: Bool? =
+                if case .increment(..<0, let floor) = target.effect { floor } else { nil }
+            cells.append(
+                cell, of: name, at: dot, hasFloor: hasFloor, with: &writer, in: &work,
+                followUps: &followUps)
             last = dot
             value = work.counter(name, writer: dot.author.life).value
         }

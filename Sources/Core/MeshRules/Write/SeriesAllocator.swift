@@ -22,6 +22,12 @@ package struct SeriesAllocator {
         let id: UInt64
         var count: UInt64 = 0
 
+        var run: String {
+            var writer = WireWriter(reserving: 8)
+            writer.u64(id)
+            return Hex.encode(writer.bytes)
+        }
+
         var encoded: [UInt8] {
             var writer = WireWriter(reserving: 24)
             for field in [owner, id, count] { writer.u64(field) }
@@ -65,14 +71,15 @@ package struct SeriesAllocator {
                 )
             }
             header.count += 1
+            if let ended = Self.stored(mark, in: work) {
+                changed[Self.mark(ofRun: ended.run)] = ended
+            }
             changed[Self.headerMark] = header
         }
         series.count += 1
         changed[mark] = series
-        var run = WireWriter(reserving: 8)
-        run.u64(series.id)
         return SerialNumber(
-            series: "\(name)/\(ticket.site)/\(ticket.node)/\(Hex.encode(run.bytes))",
+            series: "\(name)/\(ticket.site)/\(ticket.node)/\(series.run)",
             number: series.count)
     }
 
@@ -82,6 +89,25 @@ package struct SeriesAllocator {
         }
     }
 
+    /// The marks that `hasIssued` reads.
+    static func marks(of number: SerialNumber, in scope: Scope) -> [String] {
+        let names: [String] = number.series.split(separator: "/").map(String.init)
+        return [mark(of: names.first ?? "", in: scope), mark(ofRun: names.last ?? "")]
+    }
+
+    static func hasIssued(_ number: SerialNumber, in scope: Scope, _ work: Workspace) -> Bool {
+        marks(of: number, in: scope).compactMap { stored($0, in: work) }
+            .contains { number.series.hasSuffix($0.run) && number.number <= $0.count }
+    }
+
+    /// A series that has ended keeps its last number, because its duplicates may arrive later.
+    private static func mark(ofRun run: String) -> String { "\(headerMark)-ended/\(run)" }
+
+    private static func stored(_ mark: String, in work: Workspace) -> Tally? {
+        var reader = WireReader(work.mark(mark) ?? [])
+        return try? Tally(owner: reader.u64(), id: reader.u64(), count: reader.u64())
+    }
+
     private static func mark(of series: String, in scope: Scope) -> String {
         "\(headerMark)/\(scope)/\(series)"
     }
@@ -89,9 +115,8 @@ package struct SeriesAllocator {
     /// A mark that is missing, corrupt or of another owner restarts at zero with a new id.
     private func tally(_ mark: String, owner: UInt64, in work: Workspace) -> Tally {
         if let known = changed[mark] { return known }
-        var reader = WireReader(work.mark(mark) ?? [])
-        guard let stored = try? Tally(owner: reader.u64(), id: reader.u64(), count: reader.u64()),
-            stored.owner == owner, stored.count < SerialNumber.numberMax
+        guard let stored = Self.stored(mark, in: work), stored.owner == owner,
+            stored.count < SerialNumber.numberMax
         else { return Tally(owner: owner, id: Self.hash("\(nonce) \(mark)")) }
         return stored
     }

@@ -90,6 +90,7 @@ struct HealthSurvey: Sendable {
         facts.notesFailure = surveyor.notesFailure.map { "\($0)" }
         facts.standbys = stored.standbys.map { ($0.running, $0.expected) }
         facts.backup = stored.backup
+        facts.incidents = stored.incidents.issues
         facts.connectors = stored.connectors.facts(at: store)
         facts.clockError = snapshot.clockError.map { .zero - $0 }
         if !certificate.isApproved { facts.unapprovedFingerprint = "\(certificate.fingerprint)" }

@@ -99,6 +99,8 @@ struct HealthText {
         case .locked: "\(subject) is locked and asks for its storage key\(text(.address, " from "))"
         case .replaced: "\(subject)\(text(.address, " at ")) was replaced but is still running"
         case .copied: "another server is running with the key of \(subject)"
+        case .incident:
+            "\(subject) has \(counted("open incident") ?? "an incident")\(text(.cause, ": "))"
         case .forked: "\(subject) signed conflicting commits: its disk was copied or restored"
         case .approvalPending: "\(subject)\(text(.address, " at ")) is waiting for approval"
         case .keyNotEscrowed:
@@ -195,6 +197,7 @@ struct HealthText {
                 ?? "to reuse the host, empty its data directory and join with a new ticket"
         case .locked: "if the host is where it belongs, run: meshctl unlock \(subject)"
         case .replaced: "stop it" + text(.path, "; its data is in ")
+        case .incident: "run: meshctl incidents"
         case .copied, .forked: "if a copy is running, stop it"
         case .approvalPending:
             issue.text(.fingerprint).map { "give the fingerprint \($0) to the operator" }

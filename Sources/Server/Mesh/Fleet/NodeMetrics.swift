@@ -204,6 +204,11 @@ private struct NodeMetrics {
             gauge("site_connector_issues", "Health issues of an online site's connectors.") {
                 connectors[$0.site, default: []].count
             },
+            gauge("site_incidents", "Open incidents of a site.") {
+                health.stored.incidents.issues[$0.site, default: []].compactMap {
+                    $0.number(.count)
+                }.reduce(0, +)
+            },
             gauge("site_versions", "Different meshd versions at a site.") { $0.versions.count },
             gauge("site_behind_records", "Most records that a site's server lacks.") {
                 $0.lack?.count

@@ -14,6 +14,7 @@ struct StoredFacts: Sendable {
     private(set) var corruptRecords = 0
     private(set) var databaseBytes = 0
     var backup: BackupStatus?
+    private(set) var incidents: IncidentScan = IncidentScan()
     var connectors = ConnectorScan()
     var stock: StrandedStockScan = StrandedStockScan()
     /// Nil unless the store is in a database server.
@@ -28,7 +29,14 @@ struct StoredFacts: Sendable {
         certificates = try store.certificates.latest()
         connectors = last.connectors
         stock = last.stock
-        forked = try store.logs.forkedAuthors()
+        incidents = last.incidents
+        store.attempt("read the incidents") { try incidents.step(in: store) }
+        // A server that cannot see a fork's acknowledgement would warn for ever.
+        let log: IncidentLog = IncidentLog(store)
+        forked = try store.logs.forkedAuthors().filter {
+            try !incidents.acknowledgedForks.contains($0.node)
+                && log.holds(log.ticket(of: $0.node)?.site ?? store.site)
+        }
         corruptRecords = try store.damageCount(in: nil)
         databaseBytes = try store.diskBytes()
         standbys = try store.leased?.standbys()

@@ -19,7 +19,8 @@ struct WhyService {
     func why(_ subject: String) throws -> WhyView {
         if subject.contains("@") {
             let scope: Scope = try FleetService.scope(subject)
-            return WhyView(scope.description, try cause(in: scope))
+            return WhyView(
+                scope.description, diagnosis.includingIncidents(after: try cause(in: scope)))
         }
         if let server = try server(named: subject) { return try why(server) }
         if let address = survey.fleet.addresses.first(where: { $0.address == subject }) {
@@ -31,7 +32,8 @@ struct WhyService {
             let first = try isEverySite ? diagnosis.everySite(of: subject) : cause(in: scope)
             return WhyView(
                 isEverySite ? subject : scope.description,
-                diagnosis.includingSinks(of: subject, after: first))
+                diagnosis.includingSinks(
+                    of: subject, after: diagnosis.includingIncidents(after: first)))
         }
         for name in [subject, "\(store.appSite)/\(subject)"] {
             if let cause = diagnosis.connector(name) { return WhyView(name, cause) }
@@ -71,6 +73,7 @@ struct WhyService {
             let rate: UInt64? = link.transferRate.recordsPerSecond(now: survey.fleet.snapshot.at)
             cause.parameters[.rate] = .count(rate ?? 0)
         }
+        cause = diagnosis.includingIncidents(after: cause)
         let tried = survey.fleet.addresses.filter { $0.node == facts.id && !facts.isLinked }
         return WhyView(facts.standing.name, cause, addresses: tried.map { AddressView($0) })
     }

@@ -12,6 +12,7 @@ public struct RecordService: Sendable {
     /// The rights to bounded counters.
     public let rights: RightsService
     package let writer: RecordWriter
+    package let incidents: IncidentService
     package let reader: RecordReader
     package let acknowledger: Acknowledger
     package let conflicts: ConflictFinder
@@ -25,6 +26,7 @@ public struct RecordService: Sendable {
             store: store, writes: writes, acknowledger: acknowledger, schemas: schemas)
         reader = RecordReader(store: store)
         conflicts = ConflictFinder(store: store)
+        incidents = IncidentService(store: store)
         rights = RightsService(store: store)
         readers = store.readers
     }

@@ -66,6 +66,7 @@ const WORDS = {
   ticket_reused: ["bad", "Two servers claim to be %", SUPPORT],
   replaced: ["warn", "% was replaced but is still running", "Switch the old server off."],
   copied: ["bad", "A copy of % is running", SUPPORT],
+  incident: ["bad", "Data of % may be damaged", "Ask support to review the incident."],
   forked: ["bad", "The disk of % was copied or restored", SUPPORT],
   connector_stopped: ["warn", "The connector % is stopped", "Ask support to start it."],
   connector_silent: ["warn", "The connector % is not responding", "Check that its computer is on, then call support."],

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+
+/// Lists, shows and acknowledges incidents.
+package struct IncidentClient: Sendable {
+    private let node: NodeClient
+
+    package init(_ node: NodeClient) { self.node = node }
+
+    package func list(site: String?) async throws -> IncidentsView {
+        try await node.get("/v1/incidents" + (site.map { "?site=\(NodeClient.escape($0))" } ?? ""))
+    }
+
+    package func details(of incident: IncidentView) async throws -> IncidentView {
+        try await node.get(path(of: incident))
+    }
+
+    package func acknowledge(_ incident: IncidentView) async throws {
+        _ = try await node.connection.answer(
+            Call(method: "POST", path: path(of: incident, "/acknowledgement")))
+    }
+
+    private func path(of incident: IncidentView, _ suffix: String = "") -> String {
+        "/v1/incidents/\(NodeClient.escape(incident.id))\(suffix)?site=\(NodeClient.escape(incident.site))"
+    }
+}

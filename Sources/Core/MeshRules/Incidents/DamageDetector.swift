@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+
+/// Finds rollbacks, repeated receipt numbers and the records of a fork in verified commits.
+struct DamageDetector {
+    /// This mark holds the last time at which the database was known to be incomplete.
+    private static let refillMark: String = "refilled"
+
+    let node: NodeID
+    let missing: MissingRecords
+
+    static func addNeeds(ofOwn records: [[Record]], in scope: Scope, to needs: inout Needs) {
+        needs.marks.insert(refillMark)
+        for number in records.joined().compactMap({ SerialNumber($0.extensions) }) {
+            needs.marks.formUnion(SeriesAllocator.marks(of: number, in: scope))
+        }
+    }
+
+    /// Dates and saves the findings at the end of a transaction.
+    static func finish(_ work: inout Workspace, input: RuleInput) -> Findings {
+        if input.missing.isExtentUnknown || !input.missing.scopes.isEmpty,
+            work.counts.ingested + work.counts.written > 0
+        {
+            work.setMark(refillMark, to: Array(String(input.wall).utf8))
+        }
+        var found: Findings = work.findings
+        if found.incidents.isEmpty { return found }
+        for key in found.incidents.keys { found.incidents[key]?.noticed = input.wall }
+        var all: Findings = input.findings
+        all.add(found)
+        work.setMark(Findings.mark, to: all.sorted.flatMap(\.encoded))
+        return found
+    }
+
+    /// Inspects a commit that contradicts a stored one, before either is removed.
+    func inspect(contested commit: AdmittedCommit, in work: inout Workspace) {
+        let header: CommitHeader = commit.commit.header
+        for (held, _) in work.records(of: header.log, in: header.range) {
+            work.report(.fork, held.record.key, in: header.scope, at: held.dot)
+        }
+        for (sequence, record) in zip(commit.commit.sequences, commit.records) {
+            let dot: Dot = Dot(author: header.author, sequence: sequence)
+            work.report(.fork, record.key, in: header.scope, at: dot)
+            let live: [HeldVersion] = work.live(record.key, in: header.scope)
+            if dot.author.node == node, !live.contains(where: { $0.record.stamp == record.stamp }) {
+                checkNumber(of: record, in: header.scope, at: dot, &work)
+            }
+        }
+    }
+
+    /// Inspects a commit that has extended a log.
+    func inspect(new commit: AdmittedCommit, in work: inout Workspace) {
+        guard commit.commit.header.author.node == node else { return }
+        let header: CommitHeader = commit.commit.header
+        if header.scope.isOfMesh || missing.mayAffect(header.scope) { return }
+        // A peer that was offline during a deliberate restore returns its records late.
+        let mark: String = String(decoding: work.mark(Self.refillMark) ?? [], as: UTF8.self)
+        for (sequence, record) in zip(commit.commit.sequences, commit.records)
+        where record.stamp.milliseconds > UInt64(mark) ?? 0 {
+            let dot: Dot = Dot(author: header.author, sequence: sequence)
+            work.report(.rollback, record.key, in: header.scope, at: dot)
+            checkNumber(of: record, in: header.scope, at: dot, &work)
+        }
+    }
+
+    private func checkNumber(
+        of record: Record, in scope: Scope, at dot: Dot, _ work: inout Workspace
+    ) {
+        guard let number = SerialNumber(record.extensions),
+            SeriesAllocator.hasIssued(number, in: scope, work)
+        else { return }
+        work.report(.numberRepeated, record.key, in: scope, at: dot, number: number)
+    }
+}

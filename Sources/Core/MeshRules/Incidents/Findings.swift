@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshReplication
+
+/// The damage that a server has found and not yet published.
+package struct Findings: Sendable {
+    /// A transaction that finds damage saves the findings here, so that a crash loses none.
+    package static let mark: String = "incidents"
+    private static let countersMax: Int = 10_000
+
+    /// The incidents by their keys. There is at most one for each kind and known server.
+    package var incidents: [String: Incident] = [:]
+    /// These counters fell below zero, perhaps only because an addition has yet to arrive.
+    package var counters: Set<KeyName> = []
+
+    package init() {}
+
+    /// The mark is never cleared, because publishing the same damage again changes nothing.
+    package init(mark: [UInt8], now: UInt64) throws(WireError) {
+        var reader: WireReader = WireReader(mark)
+        while reader.left > 0 {
+            let incident: Incident = try Incident(from: &reader)
+            if now - min(now, incident.noticed) < Incident.retentionMilliseconds { add(incident) }
+        }
+    }
+
+    package var sorted: [Incident] { incidents.sorted { $0.key < $1.key }.map(\.value) }
+
+    package mutating func add(_ incident: Incident) {
+        if let new = incident.updating(incidents[incident.key]) { incidents[new.key] = new }
+    }
+
+    package mutating func add(_ other: Findings) {
+        for incident in other.incidents.values { add(incident) }
+        if counters.count < Self.countersMax { counters.formUnion(other.counters) }
+    }
+
+    subscript(kind: Incident.Kind, of server: NodeID) -> Incident {
+        get { incidents[Incident(kind, of: server).key] ?? Incident(kind, of: server) }
+        set { incidents[newValue.key] = newValue }
+    }
+}
+
+extension Workspace {
+    /// Adds a record to the incident of its author. Reporting it again changes nothing.
+    mutating func report(
+        _ kind: Incident.Kind, _ key: RecordKey, in scope: Scope, at dot: Dot,
+        number: SerialNumber? = nil
+    ) {
+        findings[kind, of: dot.author.node].add(key, in: scope, at: dot, number: number)
+    }
+}

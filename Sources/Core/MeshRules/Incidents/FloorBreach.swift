@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshReplication
+
+/// Tells an oversold counter from one that was allowed to fall below zero.
+package enum FloorBreach {
+    /// This record extension says that the last decrement of the cell's server had a floor.
+    static let field: Extensions.Field = Extensions.Field(tag: 140, bytes: [])
+
+    static func usesFloor(_ node: NodeID, among live: [HeldVersion]) -> Bool {
+        let own = live.lazy.filter { $0.dot.author.node == node }
+        // A full cell is never rewritten, so it may be older than the last decrement.
+        let latest: HeldVersion? = own.max { $0.record.stamp < $1.record.stamp }
+        return latest?.record.extensions[field.tag] != nil
+    }
+
+    /// Notes a counter that this node sells from, if a peer's cell has lowered it below zero.
+    static func watch(
+        _ name: KeyName, before: [HeldVersion], at node: NodeID, in work: inout Workspace
+    ) {
+        guard usesFloor(node, among: before) else { return }
+        let value: Int64 = work.live(name).counterValue
+        if value < 0, value < before.counterValue { work.findings.counters.insert(name) }
+    }
+
+    /// The last cell of each server that sold more with a floor than it had rights to.
+    package static func oversellers(among live: [HeldVersion]) -> [Dot] {
+        guard live.counterValue < 0 else { return [] }
+        let rights: CounterRights = CounterRights(live.cellsByNode)
+        return Dictionary(grouping: live.map(\.dot), by: \.author.node)
+            .filter { rights.of($0.key) < 0 && usesFloor($0.key, among: live) }
+            .compactMap { $0.value.max() }.sorted()
+    }
+}

@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// Lists, shows and acknowledges the incidents of the sites that this server holds.
+package struct IncidentService: Sendable {
+    private typealias Filed = (site: String, incident: Incident)
+
+    /// The search for the keys of records that are gone reads this many keys of a scope.
+    private static let searchedKeysMax: Int = 100_000
+
+    let store: Store
+    private var log: IncidentLog { IncidentLog(store) }
+
+    package func list(site: String?) async throws(MeshError) -> IncidentsView {
+        try await store.readers.perform { IncidentsView(try all(at: site).map(view)) }
+    }
+
+    package func show(_ id: String, site: String?, as access: Access) async throws(MeshError)
+        -> IncidentView
+    {
+        try await store.readers.perform {
+            let filed: Filed = try find(id, at: site)
+            let keys: [Incident.Item: RecordKey] = try keys(of: filed.incident)
+            var view: IncidentView = try view(filed)
+            view.records = filed.incident.items.map { item in
+                let mayRead: Bool = access.mayRead(item.scope.namespace, keys[item]?.utf8 ?? [])
+                return IncidentView.Record(
+                    scope: item.scope.description, key: mayRead ? keys[item]?.description : nil,
+                    series: mayRead ? item.number?.series : nil,
+                    number: mayRead ? item.number?.number : nil)
+            }
+            return view
+        }
+    }
+
+    package func acknowledge(_ id: String, site: String?) async throws(MeshError) -> IncidentView {
+        try await store.readers.perform {
+            let filed: Filed = try find(id, at: site)
+            let request: WriteRequest? = try log.request(changing: filed.incident, at: filed.site) {
+                guard var open = $0, open.acknowledgedAt == nil else { return nil }
+                open.acknowledgedAt = max(1, store.milliseconds)
+                return open
+            }
+            if let request { _ = try await store.write(request) }
+            return try view(try find(id, at: filed.site))
+        }
+    }
+
+    func name(of server: NodeID) throws -> String {
+        try log.ticket(of: server).map { "\($0.site)/\($0.node)" } ?? server.description
+    }
+
+    private func all(at site: String?) throws -> [Filed] {
+        if let site, !log.holds(site) {
+            throw Problem(.notFound, "this server does not hold the site '\(site)'; ask the centre")
+        }
+        return try (site.map { [$0] } ?? log.sites()).flatMap { site in
+            try log.all(at: site).filter { !$0.hasExpired(at: store.milliseconds) }.map {
+                (site, $0)
+            }
+        }
+    }
+
+    private func find(_ id: String, at site: String?) throws -> Filed {
+        let matches: [Filed] = try all(at: site).filter { $0.incident.id == id }
+        guard
+            let filed = matches.first(where: { $0.incident.acknowledgedAt == nil }) ?? matches.first
+        else { throw Problem(.notFound, "there is no such incident (run: meshctl incidents)") }
+        return filed
+    }
+
+    /// An erased key is not found, because only stored records can supply one.
+    private func keys(of incident: Incident) throws -> [Incident.Item: RecordKey] {
+        var keys: [Incident.Item: RecordKey] = [:]
+        for (scope, items) in Dictionary(grouping: incident.items, by: \.scope) {
+            func match(_ key: RecordKey, at dot: Dot? = nil) {
+                let hash: UInt64 = Incident.Item.hash(of: key, in: scope)
+                for item in items where item.keyHash == 0 ? item.dot == dot : item.keyHash == hash {
+                    keys[item] = key
+                }
+            }
+            var needs: Needs = Needs()
+            for dot in items.map(\.dot) {
+                needs.records[LogName(scope: scope, author: dot.author), default: []]
+                    .append(dot.sequence...dot.sequence)
+            }
+            for (held, _) in try store.read({ try $0.facts(needs) }).records.values.joined() {
+                match(held.record.key, at: held.dot)
+            }
+            guard items.contains(where: { $0.keyHash != 0 && keys[$0] == nil }) else { continue }
+            let stored: [[UInt8]] = try store.read {
+                try $0.keys(in: scope, from: [], including: true, limit: Self.searchedKeysMax)
+            }
+            // The parts of files have keys that no client may use.
+            for key in stored.compactMap({ try? RecordKey(validating: $0) }) { match(key) }
+        }
+        return keys
+    }
+
+    private func view(_ filed: Filed) throws -> IncidentView {
+        let incident: Incident = filed.incident
+        var view: IncidentView = IncidentView(
+            id: incident.id, kind: incident.kind.rawValue, site: filed.site,
+            server: try name(of: incident.server), count: incident.count,
+            complete: incident.isCountComplete, noticed: incident.noticed,
+            acknowledged: incident.acknowledgedAt, message: Self.message(incident.kind))
+        view.reporters = try incident.reporters.map(name).sorted()
+        return view
+    }
+
+    private static func message(_ kind: Incident.Kind) -> String {
+        switch kind {
+        case .rollback:
+            "it ran without these writes of its own, on an older disk or as a copy; check for conflicts"
+        case .fork: "it wrote two histories, so these writes may be lost; check their values"
+        case .clone: "two hosts ran with its key; stop the copy, and give that a ticket of its own"
+        case .floorBreached: "these counters were sold below their floor; correct the stock"
+        case .numberRepeated: "it issued these receipt numbers twice; correct the accounts"
+        case .discarded: "these writes were discarded; save them with: meshctl incidents export"
+        }
+    }
+}

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// Turns this server's findings into incident records.
+final class IncidentPublisher: Sendable {
+    private struct State {
+        var clones: CloneWatch = CloneWatch()
+        var nextPass: Instant?
+        var isRunning: Bool = false
+        var negativeSince: [KeyName: Instant] = [:]
+    }
+
+    private static let interval: Duration = .seconds(2)
+    /// Within this time, the peers' reports show whether records of a scope are still to come.
+    private static let settlingTime: Duration = .seconds(15)
+    private static let operation: String = "record an incident"
+
+    private let store: Store
+    private let log: IncidentLog
+    private let state: Mutex<State> = Mutex(State())
+
+    init(store: Store) {
+        self.store = store
+        log = IncidentLog(store)
+    }
+
+    func noteClone() {
+        let incident: Incident = Incident(cloneOf: store.author.node, at: store.milliseconds)
+        log.changeFindings { $0.add(incident) }
+    }
+
+    /// Returns the next blocking step, if there is anything to publish.
+    func nextPass(of engine: Engine, now: Instant) -> (@Sendable () -> Void)? {
+        let count: UInt64 = engine.membership.counters[.superseded]
+        if state.withLock({ $0.clones.seesClone(superseded: count, now: now) }) { noteClone() }
+        let findings: Findings = log.findings
+        guard !findings.incidents.isEmpty || !findings.counters.isEmpty, !engine.isRevoked,
+            store.writeRefusal == nil, !store.statistics.isDiskFull.load(ordering: .relaxed)
+        else { return nil }
+        let lagging: Set<Scope> = Set(engine.missing.keys)
+        let rights: RightsDirectory = store.rights.directory
+        let settled: Set<KeyName>? = state.withLock { state in
+            guard !state.isRunning, state.nextPass ?? now <= now else { return nil }
+            state.isRunning = true
+            state.nextPass = now.advanced(by: Self.interval)
+            return findings.counters.filter { counter in
+                let since: Instant = state.negativeSince[counter] ?? now
+                let isSettled: Bool =
+                    now.since(since) >= Self.settlingTime && !lagging.contains(counter.scope)
+                    && !rights.isCatchingUp(on: counter.scope)
+                state.negativeSince[counter] = isSettled ? nil : since
+                return isSettled
+            }
+        }
+        guard let settled else { return nil }
+        return { [self] in
+            log.changeFindings { $0.counters.subtract(settled) }
+            for counter in settled.sorted(by: { ($0.scope, $0.key) < ($1.scope, $1.key) }) {
+                store.attempt(Self.operation) { try checkFloor(of: counter) }
+            }
+            for found in log.findings.sorted {
+                store.attempt(Self.operation) { try publish(found) }
+            }
+            state.withLock { $0.isRunning = false }
+        }
+    }
+
+    /// Only a seller's own site is sure to hold the additions that justified its sales.
+    private func checkFloor(of counter: KeyName) throws {
+        let live: [HeldVersion] = try store.read { try $0.versions(of: counter).map(\.held) }
+        for dot in FloorBreach.oversellers(among: live)
+        where try log.ticket(of: dot.author.node)?.site == store.site {
+            var incident: Incident = Incident(.floorBreached, of: dot.author.node)
+            incident.add(counter.key, in: counter.scope, at: dot)
+            incident.noticed = store.milliseconds
+            log.changeFindings { $0.add(incident) }
+        }
+    }
+
+    private func publish(_ found: Incident) throws {
+        let home: String = try log.ticket(of: found.server)?.site ?? store.site
+        var report: Incident = found
+        report.reporters = [store.author.node]
+        // The proof of a fork travels to its site, but only this site may know what it discarded.
+        guard log.holds(home) || found.kind == .discarded,
+            let request = try log.request(
+                changing: found, at: log.holds(home) ? home : store.site, report.updating)
+        else { return forget(found) }
+        store.write(request) { [self] result in
+            switch result {
+            case .success: forget(found)
+            // The next pass merges with the version that came first.
+            case .failure(.preconditionFailed), .failure(.exists): break
+            case .failure: store.report(result, of: Self.operation)
+            }
+        }
+    }
+
+    private func forget(_ found: Incident) {
+        log.changeFindings { if $0.incidents[found.key] == found { $0.incidents[found.key] = nil } }
+    }
+}

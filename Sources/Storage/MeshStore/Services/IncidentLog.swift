@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshContent
+package import MeshCore
+internal import MeshReplication
+package import MeshRules
+package import MeshTrust
+internal import Synchronization
+
+/// Reads and writes the incident records, which are in the status scope of their site.
+package struct IncidentLog: Sendable {
+    /// Counts the transactions that may have changed incidents, so that readers need not poll.
+    package struct Revisions: Sendable {
+        package private(set) var ofAllSites: Int = 0
+        package private(set) var bySite: [String: Int] = [:]
+
+        mutating func note(_ touched: TouchedKeys) {
+            guard touched.touchesMesh else { return }
+            if touched.areUnknown { ofAllSites += 1 }
+            let named = touched.names.filter { $0.key.utf8.starts(with: Incident.keyPrefix.utf8) }
+            for site in touched.wholeScopes.union(named.map(\.scope)).compactMap(IncidentLog.site) {
+                bySite[site, default: 0] += 1
+            }
+        }
+    }
+
+    private static let perSiteMax: Int = 1000
+
+    private let store: Store
+
+    package init(_ store: Store) { self.store = store }
+
+    package var revisions: Revisions { store.present.withLock { $0.incidentRevisions } }
+    package var findings: Findings { store.present.withLock { $0.findings } }
+
+    package func changeFindings(_ change: (inout Findings) -> Void) {
+        store.present.withLock { change(&$0.findings) }
+    }
+
+    /// Takes over what the last process may not have published.
+    package func loadFindings() throws {
+        let mark: [UInt8] = try store.read { try $0.mark(Findings.mark) } ?? []
+        let saved: Findings = try Findings(mark: mark, now: store.milliseconds)
+        changeFindings { $0.add(saved) }
+    }
+
+    package func sites() throws -> [String] { try store.scopes().compactMap(Self.site).sorted() }
+
+    package func holds(_ site: String) -> Bool {
+        store.fleet.certificate.allows(.write, Self.scope(of: site))
+    }
+
+    package func ticket(of server: NodeID) throws -> Ticket? {
+        try store.certificates.latest(of: server)?.ticket
+            ?? store.certificates.allIncludingRetired().first { $0.node == server }?.ticket
+    }
+
+    /// The result includes expired incidents, which keep old damage from being reported again.
+    package func all(at site: String) throws -> [Incident] {
+        let states: [KeyState] = try store.list(
+            Self.scope(of: site), prefix: Array(Incident.keyPrefix.utf8), after: nil,
+            limit: Self.perSiteMax)
+        if states.count == Self.perSiteMax {
+            store.reportTruncation(of: "incidents of \(site)", at: Self.perSiteMax)
+        }
+        return states.compactMap(Self.incident)
+    }
+
+    /// The write that replaces a stored incident. It fails if another write comes first.
+    package func request(
+        changing incident: Incident, at site: String, _ change: (Incident?) -> Incident?
+    ) throws -> WriteRequest? {
+        let key: RecordKey = try RecordKey(incident.key)
+        let state: KeyState? = try store.get(key, in: Self.scope(of: site))
+        guard let new = change(state.flatMap(Self.incident)) else { return nil }
+        let condition: Write.Condition = state.map { .matches([$0.etag]) } ?? .holdsNone
+        return WriteRequest(
+            scope: Self.scope(of: site),
+            writes: [Write(.put, key, body: new.encoded, condition: condition)])
+    }
+
+    private static func incident(in state: KeyState) -> Incident? {
+        let versions: [Incident] = state.stored.compactMap { version in
+            var reader: WireReader = WireReader(version.record.body)
+            // A later release may add kinds.
+            return try? Incident(from: &reader)
+        }
+        return Incident.merged(versions.filter { $0.key == state.key.description })
+    }
+
+    private static func scope(of site: String) -> Scope {
+        Scope(namespace: ContentSpecification.statusNamespace, audience: .site(site))
+    }
+
+    private static func site(of scope: Scope) -> String? {
+        if case .site(let site) = scope.audience, scope == Self.scope(of: site) {
+            site
+        } else {
+            nil
+        }
+    }
+}

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshReplication
+import MeshRules
+import Testing
+
+@Suite struct `An incident` {
+    private let node: NodeID = NodeID([UInt8](repeating: 7, count: 32))!
+
+    private func found(_ sequences: some Sequence<UInt64>, at time: UInt64 = 1) throws -> Incident {
+        var incident = Incident(.discarded, of: node)
+        incident.noticed = time
+        for sequence in sequences {
+            let dot = Dot(author: Author(node: node, life: Life(2)), sequence: sequence)
+            incident.add(try RecordKey("o/\(sequence)"), in: Scope("orders@site/s1")!, at: dot)
+        }
+        return incident
+    }
+
+    @Test func `counts each record once and lists only some`() throws {
+        let all = try #require(Incident.merged([found(1...3000), found(2001...4000)]))
+        #expect(all.count == 4000 && all.isCountComplete && all.items.count == 50)
+    }
+
+    @Test func `is reopened by new damage only`() throws {
+        var stored = try found(1...100)
+        stored.acknowledgedAt = 2
+        #expect(try found(90...100, at: 3).updating(stored) == nil)
+        #expect(try Incident.merged([found(90...100, at: 3), stored])?.acknowledgedAt == 2)
+        let reopened = try #require(try found([101], at: 3).updating(stored))
+        #expect(reopened.acknowledgedAt == nil && reopened.count == 101)
+        #expect(reopened.items.first?.dot.sequence == 101)
+        #expect(Incident.merged([stored, reopened])?.acknowledgedAt == nil)
+    }
+
+    @Test func `stays bounded and still reopens`() throws {
+        var stored = try found(stride(from: 1, to: 2200, by: 2))
+        stored.acknowledgedAt = 2
+        let reopened = try #require(try found([9000], at: 3).updating(stored))
+        #expect(reopened.acknowledgedAt == nil && !reopened.isCountComplete)
+        #expect(try Findings(mark: reopened.encoded, now: 3).sorted == [reopened])
+    }
+
+    @Test func `expires thirty days after its acknowledgement`() throws {
+        let day: UInt64 = 86_400_000
+        var stored = try found(1...5)
+        #expect(!stored.hasExpired(at: 999 * day))
+        stored.acknowledgedAt = day
+        #expect([0, 31, 32].map { stored.hasExpired(at: $0 * day) } == [false, false, true])
+        #expect(try found(1...5, at: 40 * day).updating(stored) == nil)
+        #expect(try found([6], at: 40 * day).updating(stored)?.count == 1)
+    }
+
+    @Test(arguments: [(1, true), (200, false)])
+    func `of a clone needs frequent rivalry`(seconds: Int, isClone: Bool) {
+        var watch = CloneWatch()
+        let verdicts: [Bool] = (1...10).map { turn in
+            let now = Instant(nanoseconds: 0).advanced(by: .seconds(turn * seconds))
+            return watch.seesClone(superseded: UInt64(turn), now: now)
+        }
+        #expect(verdicts.firstIndex(of: true) == (isClone ? 5 : nil))
+    }
+}
