@@ -13,6 +13,8 @@ public struct MeshConfiguration: Sendable {
     /// A folder in memory that a service manager keeps for this server from one process to the next
     /// (systemd's runtime directory); nil if it keeps none.
     public var runtimeDirectory: String?
+    /// The path of the device through which a hypervisor reports restored snapshots.
+    package var vmClockDevice: String?
     /// The host on which links are accepted.
     public var listenHost = "0.0.0.0"
     /// The TCP port of links.

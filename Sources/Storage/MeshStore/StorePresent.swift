@@ -16,6 +16,7 @@ struct ProcessState {
     private(set) var written: UInt64
     private(set) var earlier: [Life] = []
     var pulse = Pulse()
+    var vmClock: VMClock?
     var copyID: UInt64 = 0
     var originID: UInt64?
     var wasRolledBack: Bool = false
@@ -85,7 +86,16 @@ extension Store {
     /// - Parameter wall: milliseconds since 1970 by the host's clock.
     package func beat(at wall: UInt64) {
         present.withLock {
-            if $0.pulse.beat(at: wall) { machine?.write(.none) }
+            let isRestored: Bool = $0.pulse.observe(machineGeneration: $0.vmClock?.generation)
+            if $0.pulse.beat(at: wall) || isRestored { machine?.write(.none) }
+        }
+    }
+
+    /// Begins a writer generation whenever the hypervisor reports a restore.
+    package func watch(_ device: VMClock?) {
+        present.withLock {
+            $0.vmClock = device
+            _ = $0.pulse.observe(machineGeneration: device?.generation)
         }
     }
 
@@ -99,6 +109,7 @@ extension Store {
         var input = present.withLock { present in
             // A machine that is put back twice may draw the same bits twice.
             let spare = Life(drawn: UInt64(littleEndianBytes: chance) ^ now)
+            _ = present.pulse.observe(machineGeneration: present.vmClock?.generation)
             return RuleInput(
                 life: present.life, earlier: present.earlier,
                 hasSkipped: present.pulse.beginTransaction(at: wall()), isFeedAhead: isFeedAhead,

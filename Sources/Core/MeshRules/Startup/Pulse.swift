@@ -20,6 +20,7 @@ package struct Pulse: Sendable {
 
     private var phase = Phase.steady
     private var last: UInt64?
+    private var machineGeneration: UInt64?
 
     /// Notices nothing before the first beat.
     package init() {}
@@ -35,6 +36,16 @@ package struct Pulse: Sendable {
         guard let last, max(wall, last) - min(wall, last) > Self.millisecondsMax else {
             return false
         }
+        phase = .skipped
+        return true
+    }
+
+    /// Takes the hypervisor's count of restores, which also reveals those that rewind the clock.
+    ///
+    /// - Returns: whether it has changed, which counts as a skip.
+    package mutating func observe(machineGeneration next: UInt64?) -> Bool {
+        defer { machineGeneration = next ?? machineGeneration }
+        guard let next, let machineGeneration, next != machineGeneration else { return false }
         phase = .skipped
         return true
     }

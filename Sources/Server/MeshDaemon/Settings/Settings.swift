@@ -54,6 +54,7 @@ struct Settings {
         } catch let error as SettingsError {
             throw given.locating(error)
         }
+        mesh.vmClockDevice = environment["VMCLOCK_DEVICE"]
         mesh.credentials = environment["CREDENTIALS_DIRECTORY"]
         // systemd separates several directories with colons.
         mesh.runtimeDirectory = environment["RUNTIME_DIRECTORY"]?.split(separator: ":").first
