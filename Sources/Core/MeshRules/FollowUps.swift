@@ -11,6 +11,7 @@ internal import MeshTrust
 struct FollowUps {
     /// The requests that may have been applied twice.
     var retries: RetryRepair
+    var forkLosses: ForkLosses = ForkLosses()
     /// The revocations that took effect in this transaction.
     private(set) var revocations: [Revocation] = []
     /// Whether the store has to reload the namespace policies.

@@ -24,6 +24,7 @@ package struct RecordTransaction: Sendable {
         case restoring(Restoration)
         case reconcilingRetries
         case removingLogs(SpentLogRemoval)
+        case archivingForkLosses
     }
 
     /// A `RecordJob`, with the records of a peer's message decoded.
@@ -129,7 +130,7 @@ package struct RecordTransaction: Sendable {
             if let needs = job.resume(in: &work) { return wait(.resigning(job), needs) }
             return beginCutting()
         case .cutting(var job):
-            if let needs = job.resume(in: &work) { return wait(.cutting(job), needs) }
+            if let needs = job.resume(context, in: &work) { return wait(.cutting(job), needs) }
             followUps.noteFinished(job)
             return beginRestoring()
         case .restoring(var job):
@@ -139,7 +140,7 @@ package struct RecordTransaction: Sendable {
                 rewriter.write(lost, with: &writer, in: &work, followUps: &followUps)
             }
             return finish()
-        case .reconcilingRetries: return finish()
+        case .reconcilingRetries, .archivingForkLosses: return finish()
         case .removingLogs(let job):
             job.finish(in: &work, writer: writer.author.current)
             return finish()
@@ -272,6 +273,9 @@ package struct RecordTransaction: Sendable {
                 in: &work, followUps: &followUps)
         }
         if let job = followUps.takeLogRemoval() { return wait(.removingLogs(job), job.needs) }
+        if let needs = followUps.forkLosses.resume(context, now: input.wall, in: &work) {
+            return wait(.archivingForkLosses, needs)
+        }
         conclusion.findings = DamageDetector.finish(&work, input: input)
         conclusion.committed = writer.committed
         conclusion.life = writer.author.current.life

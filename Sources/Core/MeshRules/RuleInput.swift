@@ -23,6 +23,8 @@ package struct RuleContext: Sendable {
     package var drops: [String: PolicyDocument] = [:]
     /// The values that stay purged although their lists are lost.
     package var barriers: [Scope: DotSet] = [:]
+    /// The key under which this node encrypts its records at rest.
+    package var seal: StorageSeal?
 
     /// Names a node.
     package init(

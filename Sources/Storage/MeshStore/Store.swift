@@ -297,6 +297,7 @@ package final class Store: Sendable {
             root: identity.root, key: identity.nodeKey,
             certificates: certificates.own, lineageLives: lineageLives, fleet: fleet.state)
         purging.constrain(&context)
+        context.seal = seal
         let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
         caches.counts.beginTransaction()
         records.perform(transaction, under: lease) { result in

@@ -27,7 +27,8 @@ package final class VMClock: Sendable {
     var generation: UInt64? {
         var page: [UInt8] = Array(repeating: 0, count: Self.byteCount)
         guard pread(descriptor, &page, page.count, 0) == page.count, page.starts(with: "VCLK".utf8),
-            UInt64(littleEndianBytes: Array(page[Self.flagsOffset...])) & Self.hasGenerationFlag != 0
+            UInt64(littleEndianBytes: Array(page[Self.flagsOffset...])) & Self.hasGenerationFlag
+                != 0
         else { return nil }
         return UInt64(littleEndianBytes: Array(page[Self.generationOffset...]))
     }

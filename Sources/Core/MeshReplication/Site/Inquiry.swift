@@ -11,7 +11,7 @@ package struct Inquiry: Hashable, Sendable {
     package enum Topic: UInt8, Sendable {
         case status = 1
         case why, discovery, logs
-        case rights, releaseRights
+        case rights, releaseRights, discarded
 
         /// The topics of `meshctl ask`, which needs only the permission to read.
         package static let diagnostics: [Topic] = [.status, .why, .discovery, .logs]
@@ -34,7 +34,7 @@ package struct Inquiry: Hashable, Sendable {
     /// Eight bytes by chance: an answer names them.
     package let number: UInt64
     package let topic: Topic
-    /// What `why` or `releaseRights` is about; empty for the others.
+    /// What `why`, `releaseRights` or `discarded` is about; empty for the others.
     package let subject: String
 
     /// Asks.

@@ -93,6 +93,9 @@ struct CommitIngester {
         {
             author.leaveInitialGeneration(in: &work)
         }
+        if outcome.isFork, log.author.node == context.node {
+            followUps.forkLosses.forked.insert(log)
+        }
         let head: LogHead = work.head(log)
         outcome.frontier = head.frontier
         outcome.commit = head.isWhole ? head.id : nil
@@ -275,6 +278,12 @@ struct CommitIngester {
             let isFill: Bool = !isRun || header.last <= frontier
             let overlapping: [HeldCommit] = work.commits(of: header.log, overlapping: header.range)
             let rivals: [HeldCommit] = ForkResolver.rivals(of: header, among: overlapping, in: work)
+            for rival in rivals where header.author.node == context.node {
+                // A losing commit is removed with its superseded records.
+                followUps.forkLosses.suspects[header.log, default: []] +=
+                    work.records(of: header.log, in: rival.header.range).filter { !$0.isLive }.map(
+                        \.held)
+            }
             if isFill {
                 evidence.checkAdjacentCommits(
                     of: admitted.commit, in: &work, followUps: &followUps, outcome: &outcome)

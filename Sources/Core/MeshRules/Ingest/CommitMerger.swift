@@ -99,6 +99,11 @@ struct CommitMerger {
                     rescue(old, of: scope, in: &work, followUps: &followUps)
                 }
                 work.supersede(old, in: scope, by: held.dot)
+                guard old.dot.author.node == node else { continue }
+                let log: LogName = LogName(scope: scope, author: old.dot.author)
+                if work.head(log).forksAt != nil {
+                    followUps.forkLosses.suspects[log, default: []].append(old)
+                }
             }
             work.insert(held, in: scope, bytes: bytes)
             followUps.noteLive(held.record, of: scope, root: root, in: &work)

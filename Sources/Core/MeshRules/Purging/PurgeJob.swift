@@ -14,6 +14,8 @@ package enum PurgeJob: Sendable {
     case forgetHoles(LogName, SequenceSet)
     /// Replaces a commit that lost a fork with what remains of it after an erasure.
     case replaceLoser(Digest, with: CommitsMessage)
+    /// Replaces a page of discarded records with those that may stay.
+    case replaceDiscarded(page: Int, old: [UInt8]?, new: [UInt8])
     /// Removes the feed's notices up to a position.
     case forgetNotices(through: FeedPosition)
     /// Stores the purger's progress.
@@ -34,6 +36,8 @@ package enum PurgeJob: Sendable {
                 needs.records[row.log, default: []].append(sequence...sequence)
                 needs.add(keyOf: row)
             }
+        case .replaceDiscarded(let page, _, _):
+            needs.marks.formUnion([DiscardArchive.mark, DiscardArchive.mark(ofPage: page)])
         case .forgetHoles, .replaceLoser, .forgetNotices, .mark: break
         }
     }
@@ -53,6 +57,8 @@ package enum PurgeJob: Sendable {
         case .replaceLoser(let name, let message):
             work.change(.forgetLoser(name))
             work.change(.loser(name, of: message.author.node, message))
+        case .replaceDiscarded(let page, let old, let new):
+            DiscardArchive.replace(page, old: old, new: new, in: &work)
         case .forgetNotices(let position): work.change(.forgetNotices(through: position))
         case .mark(let name, let value): work.change(.mark(name, value))
         }

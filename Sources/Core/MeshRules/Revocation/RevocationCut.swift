@@ -14,10 +14,13 @@ struct RevocationCut {
         case findingCuts
         /// Waits for the commits that straddle the new ends of the logs.
         case truncating([LogName: UInt64])
+        case archiving(DiscardScan)
     }
 
     private let retired: Set<NodeID>
     private var phase = Phase.findingCuts
+    /// These wait until their records are archived.
+    private var removals: [Change] = []
     /// What the first phase reads.
     let needs: Needs
     /// The ranges that were removed.
@@ -48,13 +51,21 @@ struct RevocationCut {
     }
 
     /// Runs the current phase. Returns what the next one reads, or nil when the job is done.
-    mutating func resume(in work: inout Workspace) -> Needs? {
+    mutating func resume(_ context: RuleContext, in work: inout Workspace) -> Needs? {
+        var scan: DiscardScan
         switch phase {
         case .findingCuts: return findCuts(in: &work)
         case .truncating(let ends):
             truncate(ends, in: &work)
-            return nil
+            scan = DiscardScan(removed)
+        case .archiving(let running):
+            scan = running
+            scan.resume(context, in: &work)
         }
+        phase = .archiving(scan)
+        if let needs = scan.needs { return needs }
+        for removal in removals { work.change(removal) }
+        return nil
     }
 
     private mutating func findCuts(in work: inout Workspace) -> Needs {
@@ -89,8 +100,8 @@ struct RevocationCut {
         for header in strays.commits where header.last <= ends[log] ?? .max {
             // Without its beginning nobody takes a log: all of it is fetched again.
             if header.first == 1 { return ends[log] = 0 }
-            for sequence in header.range { work.remove(log, sequence) }
-            work.removeCommit(header)
+            removals += header.range.map { .remove(log, $0) }
+            removals.append(.removeCommit(log, first: header.first))
             removed.append((log, header.range))
         }
     }
@@ -100,7 +111,7 @@ struct RevocationCut {
         for (log, end) in ends.sorted(by: { $0.key < $1.key }) {
             let straddling = work.commits(of: log, overlapping: (end + 1)...(end + 1)).first
             let first = min(end + 1, straddling?.header.first ?? .max)
-            work.change(.removePast(log, from: first))
+            removals.append(.removePast(log, from: first))
             if first == 1 {
                 disowned.insert(FamilyName(scope: log.scope, node: log.author.node))
             }

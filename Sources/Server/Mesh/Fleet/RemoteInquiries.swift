@@ -13,6 +13,8 @@ final class InquiryState: Sendable {
     /// Servers with an open inquiry. A second one would overwrite the first.
     let open = Mutex<Set<NodeID>>([])
     let logTail = Mutex<@Sendable () -> [String]>({ [] })
+    /// The export in progress, with the subject of the inquiry that continues it.
+    let export: Mutex<(subject: String, rest: DiscardExport)?> = Mutex(nil)
 }
 
 extension FleetService {
@@ -119,6 +121,7 @@ package struct RemoteInquiries: Sendable {
                 case .discovery: try MeshJSON.encode(try await fleet.discovery())
                 case .logs: try MeshJSON.encode(logLines)
                 case .rights: try MeshJSON.encode(try await RightsService(store: store).site())
+                case .discarded: try MeshJSON.encode(try DiscardTransfer(fleet).chunk(for: subject))
                 case .releaseRights:
                     try MeshJSON.encode(try await RightsService(store: store).release(subject))
                 }

@@ -113,3 +113,17 @@ public struct MeshRecordPage: Sendable {
     /// Fewer than the records if log entries share a key.
     package let keyCount: Int
 }
+
+extension RecordView {
+    package init(_ record: MeshRecord) {
+        self.init(
+            scope: record.scope.description, key: record.key, contentType: record.contentType,
+            body: record.body, etag: record.version, deleted: record.isDeleted,
+            author: record.dot?.author.node.description ?? "", sequence: record.dot?.sequence ?? 0,
+            writtenMs: record.writtenMilliseconds, siblings: record.siblings,
+            twin: record.hasOtherEntries ? true : nil, field: record.field, cursor: record.cursor)
+        expires = record.expires
+        isJSON = record.isJSON
+        if !record.numbers.isEmpty { numbers = record.numbers }
+    }
+}

@@ -35,7 +35,7 @@ extension StorageBackend {
         let storage = try open(request) { StorageMonitor.log($0, to: logger) }
         storage.store.repairs.enable(following: storage.journal)
         do { storage.store.watch(try configuration.vmClockDevice.flatMap(VMClock.init)) } catch {
-            logger.log(.folderUnused, "Cannot read the VM generation", metadata: ["error": "\(error)"])
+            logger.log(.storeOperationFailed, "Cannot read the VM generation: \(error)")
         }
         return storage
     }

@@ -175,16 +175,4 @@ extension RecordView {
         self.init(record)
         if !hasValue { (text, base64) = (nil, nil) }
     }
-
-    init(_ record: MeshRecord) {
-        self.init(
-            scope: record.scope.description, key: record.key, contentType: record.contentType,
-            body: record.body, etag: record.version, deleted: record.isDeleted,
-            author: record.dot?.author.node.description ?? "", sequence: record.dot?.sequence ?? 0,
-            writtenMs: record.writtenMilliseconds, siblings: record.siblings,
-            twin: record.hasOtherEntries ? true : nil, field: record.field, cursor: record.cursor)
-        expires = record.expires
-        isJSON = record.isJSON
-        if !record.numbers.isEmpty { numbers = record.numbers }
-    }
 }

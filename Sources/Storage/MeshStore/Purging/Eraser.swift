@@ -59,6 +59,7 @@ package struct Eraser: Sendable {
         for node in try store.logs.nodesWithLosers() {
             try trimLosers(of: node, in: scope, erasures)
         }
+        try DiscardedRecords(store).prune(by: PurgeEvidence())
     }
 
     /// Records that these erasures are done, in the database that they were done to.

@@ -28,6 +28,7 @@ package struct Purger: Sendable {
     /// This holds the time of each revocation of a central server, until another one may be known.
     private var centreRevocations: [UInt64]?
     private var next = Timer(start: 0, wait: .zero)
+    private var discards: Timer = Timer(start: 0, wait: .zero)
 
     /// Works on a store.
     package init(_ store: Store) { self.store = store }
@@ -54,10 +55,12 @@ package struct Purger: Sendable {
             !news.audiences.contains($0.key.audience) && !news.claims.contains($0.key)
         }
         if news.isGeneral { centreRevocations = nil }
+        if news.isGeneral { discards = Timer(start: 0, wait: .zero) }
         next = Timer(start: now, wait: Self.retry)
         // A scope of a namespace with a short retention may appear at any time.
         let periods = try store.policies.all().compactMap(\.document.retention.period?.duration)
         var wait = min(Self.waitMax, periods.min() ?? Self.waitMax)
+        let discardsInterval: Duration = min(wait, .seconds(3600))
         var failure: (any Error)?
         for scope in try store.scopes()
         where !scope.isOfMesh || (isCentral && CopyCodec.isStatus(scope)) {
@@ -76,6 +79,11 @@ package struct Purger: Sendable {
         try store.purging.barriers.save(in: store)
         try pause()
         try forgetOldNotices(at: now)
+        if discards.remaining(at: now) == .zero {
+            try DiscardedRecords(store).prune(by: evidence)
+            discards = Timer(start: now, wait: discardsInterval)
+        }
+        if try !DiscardedRecords(store).directory().isEmpty { wait = min(wait, discardsInterval) }
         next = Timer(start: now, wait: wait)
         if let failure { throw failure }
     }

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+
+/// The directory of the pages that hold discarded records.
+///
+/// The pages are marks, so they are written atomically with the discard, and lie in the file that
+/// an erasure scrubs.
+package struct DiscardArchive {
+    package static let mark: String = "discarded"
+    package static let period: Duration = .seconds(30 * 86_400)
+    package static let bytesMax: Int = 16 << 20
+    private static let pagesMax: Int = 4096
+    private static let pageBytes: Int = 16 << 10
+
+    /// A page of size 0 is free.
+    package private(set) var pageSizes: [Int] = []
+    /// The number of records that did not fit since the archive was last empty.
+    package private(set) var overflow: UInt64 = 0
+
+    package init(decoding bytes: [UInt8]?) {
+        var reader: WireReader = WireReader(bytes ?? [])
+        overflow = (try? reader.u64()) ?? 0
+        while let size = try? reader.u32() { pageSizes.append(Int(size)) }
+    }
+
+    package var isEmpty: Bool { pageSizes.allSatisfy { $0 == 0 } }
+
+    package static func mark(ofPage page: Int) -> String { "\(mark)/\(page)" }
+
+    /// Reports records as an incident, and keeps those that fit. The facts must include `mark`.
+    static func add(
+        _ versions: [HeldVersion], of scope: Scope, context: RuleContext,
+        in work: inout Workspace
+    ) {
+        guard !scope.isOfMesh, context.drops[scope.namespace] == nil else { return }
+        var pages: [(bytes: [UInt8], count: UInt64)] = []
+        for held in versions
+        where !held.record.isExpiry && !FilePart.isPart(held.record.key)
+            && context.erasures[scope]?.covers(held.record, at: held.dot) != true
+        {
+            work.report(.discarded, held.record.key, in: scope, at: held.dot)
+            if pages.last?.bytes.count ?? .max >= pageBytes { pages.append(([], 0)) }
+            pages[pages.count - 1].bytes +=
+                DiscardedRecord(scope: scope, held: held, time: 0).encoded
+            pages[pages.count - 1].count += 1
+        }
+        var archive: Self = Self(decoding: work.mark(mark))
+        for (bytes, count) in pages {
+            let page: Int = archive.pageSizes.firstIndex(of: 0) ?? archive.pageSizes.count
+            if page < pagesMax, archive.pageSizes.reduce(bytes.count, +) <= bytesMax {
+                archive.set(page, to: context.seal?.seal(bytes) ?? bytes, in: &work)
+            } else {
+                archive.overflow &+= count
+            }
+        }
+        if !pages.isEmpty { archive.save(in: &work) }
+    }
+
+    /// Does nothing if the page has changed since it was read.
+    static func replace(_ page: Int, old: [UInt8]?, new: [UInt8], in work: inout Workspace) {
+        guard work.mark(mark(ofPage: page)) == old else { return }
+        var archive: Self = Self(decoding: work.mark(mark))
+        archive.set(page, to: new, in: &work)
+        if archive.isEmpty { archive.overflow = 0 }
+        archive.save(in: &work)
+    }
+
+    private mutating func set(_ page: Int, to bytes: [UInt8], in work: inout Workspace) {
+        while pageSizes.count <= page { pageSizes.append(0) }
+        pageSizes[page] = bytes.count
+        work.setMark(Self.mark(ofPage: page), to: bytes)
+    }
+
+    private func save(in work: inout Workspace) {
+        var writer: WireWriter = WireWriter()
+        writer.u64(overflow)
+        for size in pageSizes { writer.u32(UInt32(clamping: size)) }
+        work.setMark(Self.mark, to: writer.bytes)
+    }
+}

@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshCrypto
+internal import MeshReplication
+
+/// An application's record that a revocation or a fork has taken away.
+package struct DiscardedRecord: Sendable {
+    package let scope: Scope
+    package let held: HeldVersion
+    /// When a trusted clock first saw it discarded, in milliseconds since 1970; 0 until then.
+    package var time: UInt64
+
+    package var encoded: [UInt8] {
+        var writer: WireWriter = WireWriter()
+        writer.scope(scope)
+        writer.author(held.dot.author)
+        writer.varint(held.dot.sequence)
+        writer.u8(held.merge.rawValue)
+        writer.long(held.record.encoded)
+        writer.u64(time)
+        return writer.bytes
+    }
+
+    package static func decode(page: [UInt8], seal: StorageSeal?) throws(WireError) -> [Self] {
+        guard let bytes = seal.map({ $0.open(page) }) ?? page else { throw .invalid("ciphertext") }
+        var reader: WireReader = WireReader(bytes)
+        var records: [Self] = []
+        while reader.left > 0 {
+            let scope: Scope = try reader.scope()
+            let dot: Dot = try Dot(author: reader.author(), sequence: reader.sequence())
+            guard let merge = MergeKind(rawValue: try reader.u8()) else { throw .invalid("merge") }
+            let record: Record = try Record(decoding: reader.long("record", limit: bytes.count))
+            let held: HeldVersion = HeldVersion(dot: dot, id: .zero, record: record, merge: merge)
+            records.append(Self(scope: scope, held: held, time: try reader.u64()))
+        }
+        return records
+    }
+}

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+
+/// Finds this node's records that another node may have superseded without having seen them.
+///
+/// A version vector names sequence numbers, so it covers both branches of a forked log, and nothing
+/// says which one its writer saw. This changes no record; it only archives the doubtful ones.
+struct ForkLosses {
+    private enum Phase { case idle, readingHistory, readingKeys }
+
+    /// This node's logs of which a fork was shown in this transaction.
+    var forked: Set<LogName> = []
+    /// Superseded records of this node's forked logs.
+    var suspects: [LogName: [HeldVersion]] = [:]
+    private var phase: Phase = .idle
+
+    /// Returns what the next call reads, or nil at the end.
+    mutating func resume(_ context: RuleContext, now: UInt64, in work: inout Workspace) -> Needs? {
+        if forked.isEmpty, suspects.isEmpty { return nil }
+        var needs: Needs = Needs()
+        switch phase {
+        case .idle:
+            needs.kept = Set(forked.map { FamilyName(scope: $0.scope, node: context.node) })
+            phase = .readingHistory
+        case .readingHistory:
+            let history: [KeptVersion] = work.kept.values.flatMap(\.self)
+            for log in forked {
+                suspects[log, default: []] += history.filter { $0.log == log }.map(\.held)
+            }
+            for (log, versions) in suspects {
+                needs.marks.formUnion([DiscardArchive.mark, Self.mark(of: log)])
+                for held in versions { needs.add(keyOf: KeptVersion(scope: log.scope, held: held)) }
+            }
+            phase = .readingKeys
+        case .readingKeys:
+            for log in suspects.keys.sorted() { archive(log, context, now: now, in: &work) }
+            self = ForkLosses()
+            return nil
+        }
+        return needs
+    }
+
+    /// The mark holds the time at which the fork was found, and the archived sequence numbers.
+    private static func mark(of log: LogName) -> String {
+        "forked/\(log.scope)/\(log.author.life.value)"
+    }
+
+    private func archive(
+        _ log: LogName, _ context: RuleContext, now: UInt64, in work: inout Workspace
+    ) {
+        var reader: WireReader = WireReader(work.mark(Self.mark(of: log)) ?? [])
+        let found: UInt64 = (try? reader.varint()) ?? now
+        var archived: Set<UInt64> = []
+        while let sequence = try? reader.varint() { archived.insert(sequence) }
+        let lost: [HeldVersion] = suspects[log, default: []].filter {
+            Self.isLost($0, of: log, forkFound: found, in: work)
+                && archived.insert($0.dot.sequence).inserted
+        }
+        guard !lost.isEmpty || work.mark(Self.mark(of: log)) == nil else { return }
+        DiscardArchive.add(lost, of: log.scope, context: context, in: &work)
+        var writer: WireWriter = WireWriter()
+        for number in [found] + archived.sorted() { writer.varint(number) }
+        work.setMark(Self.mark(of: log), to: writer.bytes)
+    }
+
+    /// The branches may part before the first known contradiction. Only a successor with an older
+    /// timestamp betrays a loss there.
+    private static func isLost(
+        _ held: HeldVersion, of log: LogName, forkFound: UInt64, in work: Workspace
+    ) -> Bool {
+        let successors: [HeldVersion] = work.live(held.record.key, in: log.scope).filter {
+            $0.record.part.isEmpty || $0.record.part == held.record.part
+        }
+        let isRewritten: Bool = successors.contains {
+            $0.dot.author.node == log.author.node && $0.record.stamp >= held.record.stamp
+        }
+        let isOnBranch: Bool = held.dot.sequence >= work.head(log).forksAt ?? .max
+        return !isRewritten
+            && successors.contains {
+                $0.version.supersedes(held.version, lives: work.lives(in: log.scope))
+                    && $0.dot.author.node != log.author.node
+                    && ($0.record.stamp < held.record.stamp
+                        || (isOnBranch && $0.record.stamp.milliseconds <= forkFound))
+            }
+    }
+}

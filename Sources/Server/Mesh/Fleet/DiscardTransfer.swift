@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import FoundationEssentials
+internal import MeshAPI
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// Fetches the discarded records of this server or, through inquiries, of another.
+///
+/// A response to an inquiry is a record that no erasure covers. It is therefore encrypted with
+/// ephemeral keys, and nobody can read it after the transfer.
+package struct DiscardTransfer: Sendable {
+    package typealias Body = @Sendable (([UInt8]) async throws -> Void) async throws -> Void
+
+    struct Chunk: Codable {
+        let key: Data
+        let box: Data
+    }
+
+    private let fleet: FleetService
+    private var store: Store { fleet.inquiries.store }
+
+    package init(_ fleet: FleetService) { self.fleet = fleet }
+
+    /// Throws before it returns the body if the server is unreachable or has nothing to export.
+    package func export(_ incident: String, namespace: String, from server: String) async throws
+        -> Body
+    {
+        let selection: String = "\(incident) \(namespace)"
+        guard selection.utf8.count <= 160, selection.split(separator: " ").count == 2 else {
+            throw Problem(.badQuery, "name one incident and one namespace")
+        }
+        let target: Certificate = try await fleet.certificate(of: server)
+        if target.node == store.author.node {
+            let export: DiscardExport = try DiscardExport(
+                incident, namespace: namespace, from: store)
+            return { write in
+                var rest: DiscardExport = export
+                while case let bytes = try rest.nextChunk(), !bytes.isEmpty {
+                    try await write(bytes)
+                }
+            }
+        }
+        guard Inquiries(store: store).maySend else {
+            throw Problem(.forbidden, "only a central server can query others; run this there")
+        }
+        let key: AgreementKey = Self.ephemeralKey()
+        let first: [UInt8] = try await fetch(0, of: selection, from: target, key: key)
+        return { write in
+            var bytes: [UInt8] = first
+            for index in 1... {
+                if bytes.isEmpty { return }
+                try await write(bytes)
+                bytes = try await fetch(index, of: selection, from: target, key: key)
+            }
+        }
+    }
+
+    private func fetch(
+        _ index: Int, of selection: String, from target: Certificate, key: AgreementKey
+    ) async throws -> [UInt8] {
+        let subject: String = "\(index) \(Hex.encode(key.publicKey.array)) \(selection)"
+        let reply: RemoteInquiries.Reply = try await fleet.inquiries.exchange(
+            Inquiry(number: .random(in: .min ... .max), .discarded, subject: subject), with: target)
+        guard reply.status == 200 else {
+            throw try JSONDecoder().decode(Problem.self, from: Data(reply.body))
+        }
+        let chunk: Chunk = try JSONDecoder().decode(Chunk.self, from: Data(reply.body))
+        guard let bytes = Self.cipher(key, Array(chunk.key))?.open(Array(chunk.box)) else {
+            throw Problem(.unanswered, "the response of \(target.ticket.node) cannot be decrypted")
+        }
+        return bytes
+    }
+
+    /// Responds to the subject `INDEX KEY INCIDENT NAMESPACE`.
+    func chunk(for subject: String) throws -> Chunk {
+        let words: [String] = subject.split(separator: " ").map(String.init)
+        let key: AgreementKey = Self.ephemeralKey()
+        guard words.count == 4, let index = UInt32(words[0]),
+            let cipher = Self.cipher(key, Hex.decode(words[1]) ?? [])
+        else { throw Problem(.badSubject, "the request for discarded records is malformed") }
+        let export: DiscardExport? =
+            index == 0
+            ? try DiscardExport(words[2], namespace: words[3], from: store)
+            : fleet.inquiryState.export.withLock { $0?.subject == subject ? $0?.rest : nil }
+        guard var export else {
+            throw Problem(.busy, "a restart or another export has ended this one")
+        }
+        let bytes: [UInt8] = try export.nextChunk()
+        let next: String = (["\(index &+ 1)"] + words.dropFirst()).joined(separator: " ")
+        fleet.inquiryState.export.withLock { $0 = bytes.isEmpty ? nil : (next, export) }
+        return Chunk(key: Data(key.publicKey.array), box: Data(cipher.seal(bytes)))
+    }
+
+    private static func ephemeralKey() -> AgreementKey {
+        AgreementKey(secret: Blake2b.hash(Sodium.random(32)).bytes)
+    }
+
+    private static func cipher(_ own: AgreementKey, _ peer: [UInt8]) -> StorageSeal? {
+        Bytes32(peer).flatMap(own.agree).map { StorageSeal(Blake2b.hash($0.array).bytes) }
+    }
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import FoundationEssentials
+internal import MeshAPI
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Renders the discarded records of one incident and namespace as lines for `meshctl import`.
+struct DiscardExport: Sendable {
+    private let store: Store
+    /// The keys that are not rendered yet, in descending order.
+    private var keys: [(key: KeyName, value: [HeldVersion])]
+    private var buffer: [UInt8] = []
+
+    init(_ incident: String, namespace: String, from store: Store) throws {
+        self.store = store
+        let records: [DiscardedRecord] = try DiscardedRecords(store).all(in: namespace).filter {
+            Incident(.discarded, of: $0.held.dot.author.node).id == incident
+        }
+        keys = Dictionary(grouping: records) { KeyName(scope: $0.scope, key: $0.held.record.key) }
+            .mapValues { $0.map(\.held) }
+            .sorted { ($0.key.scope, $0.key.key) > ($1.key.scope, $1.key.key) }
+        let overflow: UInt64 = try DiscardedRecords(store).directory().overflow
+        if overflow > 0 {
+            try warn(
+                "the server's archive was full, so it did not keep \(overflow) records of this or other incidents"
+            )
+        } else if keys.isEmpty {
+            throw Problem(
+                .notFound,
+                "that server keeps no records of \(incident) in \(namespace): it has discarded none, or they have expired or were erased"
+            )
+        }
+    }
+
+    /// The result is small enough for one inquiry on a slow link, and empty at the end.
+    mutating func nextChunk() throws -> [UInt8] {
+        let limit: Int = 16 << 10
+        while buffer.count < limit, let (name, versions) = keys.popLast() {
+            try render(name, versions)
+        }
+        defer { buffer = Array(buffer.dropFirst(limit)) }
+        return Array(buffer.prefix(limit))
+    }
+
+    /// An import replaces the whole value, so fields and counters are merged with what is live.
+    private mutating func render(_ name: KeyName, _ versions: [HeldVersion]) throws {
+        var seen: Set<Record> = []
+        let lost: [HeldVersion] = versions.filter { seen.insert($0.record).inserted }
+        let live: [HeldVersion] = try store.read { try $0.versions(of: name) }.map(\.held).filter {
+            held in
+            held.merge == .counter
+                || (held.merge == .fields
+                    && !lost.contains {
+                        $0.record.part == held.record.part
+                            || ($0.record.part.isEmpty && $0.record.stamp > held.record.stamp)
+                    })
+        }
+        let state: KeyState = KeyState(name.key, held: (lost + live).map { ($0, .beginning) })
+        if state.listed.isEmpty { try warn("\(name.scope) \(name.key): a deletion was discarded") }
+        for version in state.listed {
+            guard version.record.contentType != FileHead.contentType else {
+                try warn("\(name.scope) \(name.key): the content of a discarded file is not kept")
+                continue
+            }
+            let record: MeshRecord = MeshRecord(version, of: state, in: name.scope, epoch: [])
+            var view: RecordView = RecordView(record)
+            view.cursor = nil
+            buffer += try MeshJSON.encode(view) + [10]
+        }
+    }
+
+    private mutating func warn(_ text: String) throws {
+        buffer += try MeshJSON.encode(["warning": text]) + [10]
+    }
+}

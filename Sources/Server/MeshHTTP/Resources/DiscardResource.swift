@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshAPI
+internal import MeshHTTPServer
+internal import NIOCore
+internal import NIOHTTP1
+
+/// The records that a revocation or a fork has discarded.
+enum DiscardResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/v1/discarded/\(.namespace)/\(rest: .server)",
+            summary: "Export the records that a server has discarded.",
+            permission: .adminSocket, placement: .inquiry,
+            parameters: [.query("incident", "The ID of the incident.", schema: .anyText)],
+            responses: [
+                .status(
+                    200, "One record or warning per line.",
+                    content: ["application/x-ndjson": .anyText])
+            ],
+            handler: .task { api, call in
+                let export: DiscardTransfer.Body = try await DiscardTransfer(api.fleet.service)
+                    .export(
+                        call.request.parameter("incident") ?? "", namespace: call.name,
+                        from: try Call.subject(call.last))
+                return Response(
+                    status: .ok,
+                    headers: [.contentType: "application/x-ndjson", .cacheControl: "no-store"],
+                    body: .stream { writer in
+                        try await export { try await writer.write(ByteBuffer(bytes: $0)) }
+                    })
+            })
+    ]
+}

@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshCore
+import MeshReplication
+import MeshRules
+import MeshStore
+import MeshTesting
+import MeshTrust
+import Testing
+
+private let orders: Scope = Scope("orders@site/s1")!
+
+@Suite struct DiscardTests {
+    private let mesh: TestMesh
+    private let writer: PeerWriter
+
+    init() throws {
+        mesh = try TestMesh()
+        writer = PeerWriter(mesh.identity("till"), life: 1)
+    }
+
+    private func define(_ retention: Retention, version: UInt64, at store: Store) async throws {
+        let write: Write = try mesh.define(
+            "orders", .orders, retention: retention, created: 1_600_000_000_000 + version)
+        _ = try await store.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
+    }
+
+    /// Returns a store that has received one commit per range, and then their author's revocation.
+    private func discard(
+        _ ranges: [ClosedRange<UInt64>], _ kind: StoreKind = .dictionary, text: String = "a secret"
+    ) async throws -> Store {
+        let store: Store = try kind.open(mesh, mesh.identity("centre", site: "hq", central: true))
+        try await define(.forever, version: 0, at: store)
+        try store.certificates.add(writer.identity.certificate)
+        var last: CommitHeader?
+        for range in ranges {
+            let commit: Commit = writer.commit(
+                orders, try range.map { try writer.record("k\($0)", text) },
+                first: range.lowerBound,
+                previous: last?.id(in: mesh.root.meshID))
+            #expect(try await store.take(writer.run([commit], after: last?.last)).hasAdvanced)
+            last = commit.header
+        }
+        let revocation: Revocation = Revocation(
+            of: writer.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
+            mesh: mesh.root.meshID)
+        _ = try await withCheckedThrowingContinuation { continuation in
+            store.revocations.add(revocation) { continuation.resume(with: $0) }
+        }
+        return store
+    }
+
+    private func count(at store: Store, onDay day: UInt64, isTrusted: Bool = true) throws -> Int {
+        var clock: PurgeEvidence = PurgeEvidence()
+        clock.now = store.milliseconds + day * 86_400_000
+        clock.isClockConfirmed = isTrusted
+        var purger: Purger = Purger(store)
+        try purger.run(clock) {}
+        return try DiscardedRecords(store).all(in: "orders").count
+    }
+
+    @Test(arguments: StoreKind.allCases)
+    func `a sparse log is kept for 30 days, and encrypted like records`(kind: StoreKind)
+        async throws
+    {
+        let store: Store = try await discard([1...2, 256...258, 513...513, 90_000...90_001], kind)
+        defer { store.close() }
+        #expect(try store.text(orders, "k1") == nil)
+        for day: UInt64 in [0, 29] {
+            let page: [UInt8] = try #require(
+                try store.read { try $0.mark(DiscardArchive.mark(ofPage: 0)) })
+            #expect(String(decoding: page, as: UTF8.self).contains("secret") == (store.seal == nil))
+            #expect(try count(at: store, onDay: day) == 8)
+        }
+        #expect(try count(at: store, onDay: 9000, isTrusted: false) == 8)
+        #expect(try count(at: store, onDay: 30) == 0)
+        #expect(try DiscardedRecords(store).directory().isEmpty)
+    }
+
+    @Test(arguments: [Retention.dropped, .period(RetentionPeriod("2d")!)])
+    func `the namespace's retention applies`(retention: Retention) async throws {
+        let store: Store = try await discard([1...2])
+        #expect(try count(at: store, onDay: 0) == 2)
+        try await define(retention, version: 1, at: store)
+        #expect(try count(at: store, onDay: 2) == 0)
+        #expect(try DiscardedRecords(store).directory().isEmpty)
+    }
+
+    @Test func `records beyond the size limit are counted`() async throws {
+        let store: Store = try await discard(
+            (1...260).map { $0...$0 }, text: String(repeating: "x", count: 65_536))
+        #expect(try DiscardedRecords(store).all(in: "orders").count == 255)
+        #expect(try DiscardedRecords(store).directory().overflow == 5)
+    }
+}
