@@ -24,6 +24,7 @@ struct ActionRunner {
     func perform(_ action: Scenario.Action) {
         log.say("\(action)")
         recordImpairment(by: action)
+        history.incidents.record(action)
         switch action {
         case .write(let name, let namespace, let count):
             send(count, to: name) { workload.write(to: namespace, at: $0) }

@@ -2,6 +2,7 @@
 
 internal import MeshCore
 package import MeshOracle
+internal import MeshRules
 
 /// Runs one scenario in virtual time. The seed decides everything that the scenario leaves open.
 ///
@@ -14,6 +15,8 @@ package final class Simulation {
         package var failure: String?
         /// How often the run has reached each mark.
         package var marks: [Mark: Int] = [:]
+        /// The kinds of incident that the centre held at the last audit.
+        package var incidents: Set<String> = []
         /// The lies that were sent on a link.
         package var lies: Set<Lie> = []
         /// A hash of all engine steps and of what they sent, in order.
@@ -179,6 +182,7 @@ package final class Simulation {
         actions.healEverything()
         guard let duration = try convergence.wait() else { return }
         report.rounds = duration.seconds / Convergence.round.seconds
+        report.incidents = Set(try IncidentAudit.published(at: cluster.fleet.centre).map(\.kind.rawValue))
         try audit.run()
     }
 }

@@ -90,7 +90,8 @@ struct MeshSim: ParsableCommand {
     private static func printTraces(_ reports: [(Job, Simulation.Report)]) {
         let lines = reports.map { job, report in
             "trace \(job.scenario.name) 0x\(String(job.seed, radix: 16)): "
-                + "events \(String(report.trace, radix: 16)), disks \(report.diskHash)"
+                + "events \(String(report.trace, radix: 16)), disks \(report.diskHash), "
+                + "forks \(report.marks[.forked] ?? 0), incidents \(report.incidents.sorted())"
         }
         for line in lines.sorted() { print(line) }
     }

@@ -14,6 +14,7 @@ final class History {
     }
 
     var oracle = Oracle()
+    var incidents: IncidentAudit = IncidentAudit()
     /// The bounded counter of each site.
     let stock: StockAudit
     /// The sites at which a fault may have lost or bypassed the fence of a refused request.

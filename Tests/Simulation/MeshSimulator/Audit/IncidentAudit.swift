@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshRules
+internal import MeshStore
+
+/// Checks that servers raise only those kinds of incident that the run's faults can cause.
+struct IncidentAudit {
+    private var justified: Set<Incident.Kind> = []
+
+    mutating func record(_ action: Scenario.Action) {
+        let rollback: Set<Incident.Kind> = [.rollback, .numberRepeated, .floorBreached]
+        switch action {
+        case .copy: justified.formUnion(Incident.Kind.allCases)
+        // A revert within two seconds of its snapshot goes unnoticed, like a rewind.
+        case .rewind, .revert, .lie: justified.formUnion(rollback.union([.fork, .discarded]))
+        case .restore, .copyBack, .rot, .disk(_, .lying): justified.formUnion(rollback)
+        case .revoke, .rotate(_, excluding: .some): justified.formUnion([.discarded, .floorBreached])
+        case .wipe, .replace, .release: justified.insert(.floorBreached)
+        default: break
+        }
+    }
+
+    static func published(at node: SimulatedNode) throws -> [Incident] {
+        guard let store = node.store else { return [] }
+        return try IncidentLog(store).sites().flatMap(IncidentLog(store).all)
+    }
+
+    func check(at nodes: [SimulatedNode]) throws -> String? {
+        for node in nodes {
+            let pending: [Incident] = node.store.map { IncidentLog($0).findings.sorted } ?? []
+            for incident in try Self.published(at: node) + pending where !justified.contains(incident.kind) {
+                return "\(node.name) has the incident \(incident.id), which no fault explains"
+            }
+        }
+        return nil
+    }
+}
