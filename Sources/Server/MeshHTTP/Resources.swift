@@ -18,6 +18,7 @@ final class Resources: Sendable {
         ChannelResource.routes, ReleaseResource.routes, CallerResource.routes,
         ActivityResource.routes, TLSResource.routes, RightsResource.routes, FileResource.routes,
         ReleaseFilesResource.routes, ContentPassResource.routes, IncidentResource.routes,
+        DiscardResource.routes,
         PairingResource.routes,
     ]
 

@@ -182,7 +182,8 @@ package final class Simulation {
         actions.healEverything()
         guard let duration = try convergence.wait() else { return }
         report.rounds = duration.seconds / Convergence.round.seconds
-        report.incidents = Set(try IncidentAudit.published(at: cluster.fleet.centre).map(\.kind.rawValue))
+        report.incidents = Set(
+            try IncidentAudit.published(at: cluster.fleet.centre).map(\.kind.rawValue))
         try audit.run()
     }
 }

@@ -7,7 +7,8 @@ import MeshClient
 struct IncidentsCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "incidents", abstract: "List, show and acknowledge damage to data.",
-        subcommands: [List.self, Show.self, Ack.self], defaultSubcommand: List.self)
+        subcommands: [List.self, Show.self, Ack.self, IncidentExport.self],
+        defaultSubcommand: List.self)
 
     struct Selection: ParsableArguments {
         @OptionGroup var connection: Connection

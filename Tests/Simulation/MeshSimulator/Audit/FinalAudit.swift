@@ -17,7 +17,8 @@ struct FinalAudit {
         // The consumer of a server that has just started may not have reconnected yet.
         for node in members where !consumers.isConnected(to: node) { consumers.connect(to: node) }
         let violation: String? =
-            try history.incidents.check(at: members) ?? checkRecords(at: members) ?? consumers.checkRoaming(at: members)
+            try history.incidents.check(at: members) ?? checkRecords(at: members)
+            ?? consumers.checkRoaming(at: members)
             ?? workload.check(at: members) ?? consumers.checkConnectors(at: members)
         if let violation { throw RunFailure(reason: violation) }
     }

@@ -14,7 +14,8 @@ struct IncidentAudit {
         // A revert within two seconds of its snapshot goes unnoticed, like a rewind.
         case .rewind, .revert, .lie: justified.formUnion(rollback.union([.fork, .discarded]))
         case .restore, .copyBack, .rot, .disk(_, .lying): justified.formUnion(rollback)
-        case .revoke, .rotate(_, excluding: .some): justified.formUnion([.discarded, .floorBreached])
+        case .revoke, .rotate(_, excluding: .some):
+            justified.formUnion([.discarded, .floorBreached])
         case .wipe, .replace, .release: justified.insert(.floorBreached)
         default: break
         }
@@ -28,7 +29,8 @@ struct IncidentAudit {
     func check(at nodes: [SimulatedNode]) throws -> String? {
         for node in nodes {
             let pending: [Incident] = node.store.map { IncidentLog($0).findings.sorted } ?? []
-            for incident in try Self.published(at: node) + pending where !justified.contains(incident.kind) {
+            for incident in try Self.published(at: node) + pending
+            where !justified.contains(incident.kind) {
                 return "\(node.name) has the incident \(incident.id), which no fault explains"
             }
         }
