@@ -93,6 +93,10 @@ package struct IncidentService: Sendable {
             for (held, _) in try store.read({ try $0.facts(needs) }).records.values.joined() {
                 match(held.record.key, at: held.dot)
             }
+            for kept in try DiscardedRecords(store).all(in: scope.namespace)
+            where kept.scope == scope {
+                match(kept.held.record.key, at: kept.held.dot)
+            }
             guard items.contains(where: { $0.keyHash != 0 && keys[$0] == nil }) else { continue }
             for one in try DiscardedRecords(store).all(in: scope.namespace) {
                 match(one.held.record.key)
