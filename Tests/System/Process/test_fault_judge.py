@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from faults.claims import Answer
 from faults.coverage import contradictions, omissions
-from faults.judge import CENTRE, Harm, Truth, false_accusations, judge, relapses
+from faults.judge import CENTRE, Harm, Outage, Truth, false_accusations, judge, relapses
 
 A, B, OTHER = "s1/a", "s1/b", "s2/c"
 HEALTHY = Truth(frozenset({CENTRE, A, B, OTHER}))
@@ -264,3 +264,64 @@ class CopiedObserverTests(unittest.TestCase):
         for observer, state, count in ((B, "suspect", 0), (B, "away", 1), (CENTRE, "suspect", 1)):
             answers = [peers(observer, A, state=state), peers(observer, A)]
             self.assertEqual(len(contradictions(answers, self.COPIED)), count)
+
+
+class TillTests(unittest.TestCase):
+    REFUSED = replace(HEALTHY, lost_sales={A: "status 401"})
+
+    def test_each_view_that_calls_a_server_well_although_it_refuses_the_till(self):
+        for answer in GREEN_VIEWS_OF_A:
+            with self.subTest(view=answer.view, observer=answer.observer):
+                self.assertEqual(verdict(self.REFUSED, answer), [(GREEN, A)])
+
+    def test_that_server_may_be_ready_and_reported_but_its_neighbour_is_well(self):
+        self.assertEqual(verdict(self.REFUSED, Answer("/readyz", A, 200, ""), *RED_VIEWS_OF_A), [])
+        self.assertEqual(verdict(self.REFUSED, status(A, issue("behind", B))), [(RED, B)])
+
+    def test_a_symptom_is_true_only_where_the_fault_may_stop_the_till(self):
+        for truth, innocent in [
+            (fault(Harm.NONE, A), [A, B, OTHER]),
+            (fault(Harm.ISOLATED, A, B), [A, B, OTHER]),
+            (fault(Harm.BROKEN, A), [B, OTHER]),
+            (fault(Harm.AILING, A, outage=Outage.TARGET), [B, OTHER]),
+            (fault(Harm.ISOLATED, A, outage=Outage.SITE), [OTHER]),
+        ]:
+            for code in ("url_failing", "requests_refused", "requests_slow"):
+                answer = status(CENTRE, *(issue(code, name) for name in (A, B, OTHER)))
+                self.assertEqual([finding.subject for finding in false_accusations([answer], truth)], innocent)
+
+    def test_a_warning_needs_its_own_fault(self):
+        for code in ("restarting", "token_expiring", "settings_invalid", "incident"):
+            answer = status(A, issue(code, A))
+            self.assertEqual(verdict(fault(Harm.BROKEN, A), answer), [(RED, A)])
+            self.assertEqual(verdict(fault(Harm.BROKEN, A, codes={code}), answer), [])
+
+
+class SiteTests(unittest.TestCase):
+    DAMAGED = fault(Harm.DAMAGED, A, codes={"incident"})
+
+    def test_a_split_shop_is_unwell_but_in_contact_with_the_centre(self):
+        truth = fault(Harm.SPLIT, A, B)
+        self.assertEqual(verdict(truth, sites(CENTRE, "s1", "well")), [(GREEN, A), (GREEN, B)])
+        self.assertEqual(verdict(truth, peers(A, B, state="away"), peers(A, CENTRE)), [])
+        self.assertEqual(verdict(truth, peers(CENTRE, B, state="away")), [(RED, B)])
+        self.assertTrue(truth.must_get_releases(A))
+
+    def test_a_damaged_site_is_unwell_even_after_its_server_has_gone(self):
+        for truth in (self.DAMAGED, replace(self.DAMAGED, members=HEALTHY.members - {A})):
+            for answer in (sites(CENTRE, "s1", "well"), site_metrics(), status(B), Answer("check", B, 0, "OK")):
+                self.assertEqual(verdict(truth, answer), [(GREEN, "s1")])
+            self.assertEqual(verdict(truth, sites(CENTRE, "s1", "troubled", issue("incident", A))), [])
+
+    def test_damage_concerns_neither_other_sites_nor_the_health_of_a_server(self):
+        answers = [peers(CENTRE, A), status(CENTRE, issue("incident", A)), Answer("check --fleet", OTHER, 0, "OK")]
+        self.assertEqual(verdict(self.DAMAGED, *answers) + contradictions(answers, self.DAMAGED), [])
+        for name in (B, OTHER):
+            self.assertEqual(verdict(self.DAMAGED, status(CENTRE, issue("incident", name))), [(RED, name)])
+
+    def test_the_centre_lists_the_cause_under_the_right_site(self):
+        truth = fault(Harm.ISOLATED, A, headline="stock")
+        exact, vague = issue("stock_stranded", A), issue("away", A) | {"advice": "check the stock"}
+        self.assertEqual(verdict(truth, sites(CENTRE, "s1", "partly", vague, exact)), [])
+        self.assertEqual(verdict(truth, sites(CENTRE, "s1", "partly", vague)), [(UNEXPLAINED, "s1")])
+        self.assertIn((UNEXPLAINED, "s1"), verdict(truth, sites(CENTRE, "s2", "partly", exact)))

@@ -17,12 +17,15 @@ from pathlib import Path
 from chaos.options import programs
 from harness import BIN
 
+from .bed import has_tls
 from .row import Result, Row, Target
 from .table import ROWS, SAMPLE
 
 COLUMNS = ("order", "price", "release", "reported", "healed", "green", "one link")
 FAILURES_SHOWN = 6
 ROW_SECONDS_MAX = 1800
+START_GAP_SECONDS = 3
+"""A row needs most CPU while it starts, so rows start one after another."""
 
 
 def parse() -> tuple[argparse.Namespace, list[Row]]:
@@ -60,9 +63,11 @@ def parse() -> tuple[argparse.Namespace, list[Row]]:
 
 def run_rows(rows: Sequence[Row], options: argparse.Namespace) -> Iterator[tuple[Row, Result]]:
     """Each row runs in a process of its own, which owns its namespaces. Results come as they are ready."""
-    stopping = threading.Event()
+    stopping, starting = threading.Event(), threading.Lock()
 
     def run(row: Row) -> tuple[Row, Result]:
+        starting.acquire()
+        threading.Timer(0 if stopping.is_set() else START_GAP_SECONDS, starting.release).start()
         keep = [options.keep.resolve() / row.name.replace(":", "-")] if options.keep else []
         command = [sys.executable, "-m", "faults.trial", row.name, options.programs, *keep]
         deadline = time.monotonic() + ROW_SECONDS_MAX
@@ -106,16 +111,17 @@ def show(row: Row, result: Result) -> None:
     sys.stdout.flush()
 
 
-def summarize(results: Mapping[str, Result]) -> int:
+def summarize(results: Mapping[str, Result], not_run: int) -> int:
     """Returns the number of failed rows."""
     print(f"\nrows: {len(results)}")
     for column in COLUMNS:
         if times := [(result.seconds[column], name) for name, result in results.items() if column in result.seconds]:
             print(f"worst {column}: {duration(max(times)[0])} ({max(times)[1]})")
+    print(f"CPU: {sum(result.cpu_seconds for result in results.values()):.0f} s")
     print(f"false greens: {sum(result.false_greens for result in results.values())}")
     print(f"false reds: {sum(result.false_reds for result in results.values())}")
     failed = sum(bool(result.failures) for result in results.values())
-    print(f"{len(results) - failed} passed, {failed} failed")
+    print(f"{len(results) - failed} passed, {failed} failed" + (f", {not_run} not run" if not_run else ""))
     return failed
 
 
@@ -126,7 +132,14 @@ def main() -> int:
             print(f"{row.name:36}{row.harm.name.lower():10}{(row.inject.__doc__ or '').splitlines()[0]}")
         return 0
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    not_run = []
+    if not has_tls(options.programs):
+        print("These programs have no TLS, so the till uses plain HTTP.")
+        not_run = [row for row in rows if row.needs_tls]
+        rows = [row for row in rows if not row.needs_tls]
     print(line("row", "result", COLUMNS), flush=True)
+    for row in not_run:
+        print(line(row.name, "not run: it needs TLS", []))
     results = {}
     try:
         for row, result in run_rows(rows, options):
@@ -135,7 +148,7 @@ def main() -> int:
     except KeyboardInterrupt:
         print(f"interrupted after {len(results)} of {len(rows)} rows", file=sys.stderr)
         return 130
-    return 1 if summarize(results) else 0
+    return 1 if summarize(results, len(not_run)) or not results else 0
 
 
 if __name__ == "__main__":

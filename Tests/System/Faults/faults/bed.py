@@ -2,6 +2,7 @@
 """The test bed: a centre, and a shop of two servers behind an emulated WAN link."""
 
 import shutil
+import tempfile
 import time
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -12,9 +13,16 @@ from chaos.network import Network
 from harness import Mesh, Sandbox
 from harness.network.line import CENTRE
 
-from .host import MESH_PORT, Host
+from .host import HTTP_PORT, MESH_PORT, Host
 
 SHOP = "s1"
+
+
+def has_tls(programs: Path) -> bool:
+    """The check fails either way, because the files do not exist, but a program without TLS says that first."""
+    with Sandbox(programs) as sandbox:
+        files = "--data=none", "--http-tls-certificate=none", "--http-tls-key=none"
+        return "built without TLS" not in sandbox.run("meshd", "--check", *files, check=False).stderr
 
 
 class Bed:
@@ -26,8 +34,12 @@ class Bed:
         # The router's rules must not see frames that only cross its switch.
         if (bridge_filter := Path("/proc/sys/net/bridge/bridge-nf-call-iptables")).exists():
             bridge_filter.write_text("0")
+        # With a TCP table of its own, a host lists its connections without scanning the whole machine's table.
+        if (table_size := Path("/proc/sys/net/ipv4/tcp_child_ehash_entries")).exists():
+            table_size.write_text("1024")
         self.sandbox = cleanup.enter_context(Sandbox(programs))
         self.mesh = Mesh(self.sandbox)
+        self.has_tls = has_tls(programs)
         self.seed = f"{CENTRE}:{MESH_PORT}"
         self.entrances = [CENTRE]
         """The IP addresses to which the seed leads."""
@@ -55,14 +67,34 @@ class Bed:
     def others(self, host: Host) -> list[Host]:
         return [other for other in self.hosts if other is not host]
 
+    def new_address(self) -> str:
+        """Connect a host to the shop's LAN."""
+        return self.network.add_host(next(self._numbers))
+
     def new_host(self, site: str, name: str) -> Host:
-        address = CENTRE if site == "hq" else self.network.add_host(next(self._numbers))
+        address = CENTRE if site == "hq" else self.new_address()
         host = Host(self.sandbox, self.network, site, name, address)
         self.cleanup.callback(host.disk.detach)
         return host
 
+    def issue_certificate(self, site: str) -> None:
+        """Issue the site's certificate for its current addresses, and copy it to its servers."""
+        hosts = [host for host in self.hosts if host.site == site]
+        folder = Path(tempfile.mkdtemp(dir=self.sandbox.path))
+        names = [f"--host={host.address}" for host in hosts]
+        self.centre.ctl("site", "certificate", site, *names, f"--keys={self.mesh.keys}", f"--out={folder}")
+        for host in hosts:
+            for setting, suffix in (("MESH_HTTP_TLS_KEY", "key"), ("MESH_HTTP_TLS_CERTIFICATE", "crt")):
+                host.settings[setting] = str(self.sandbox.path / f"{host.name}.{suffix}")
+                shutil.copy(folder / f"{site}.{suffix}", host.settings[setting])
+
     def start(self) -> None:
+        for site in {host.site for host in self.hosts if self.has_tls}:
+            self.issue_certificate(site)
         for host in self.hosts:
+            host.settings["MESH_HTTP_LISTEN"] = f"0.0.0.0:{HTTP_PORT}"
+            if not self.has_tls:
+                host.settings["MESH_HTTP_PLAINTEXT"] = "true"
             sealed = ["--sealed"] if self.sealed and host is not self.centre else []
             host.ctl("join", self.mesh.ticket(host.name, host.site), f"--data={host.data}", *sealed)
             if host in self.edges:

@@ -9,12 +9,13 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import count
 
 from .bed import Bed
 from .host import Host
+from .till import Till
 
 CHANNEL = "kiosk"
 WRITE_SECONDS = 15
@@ -46,6 +47,8 @@ class Delivery:
 class Round:
     deliveries: list[Delivery]
     refusals: list[tuple[Cargo, Host, str]]
+    lost_sales: dict[str, str] = field(default_factory=dict)
+    """The servers that refused the till, and why."""
 
 
 def release_files(number: int) -> dict[str, bytes]:
@@ -64,6 +67,7 @@ class Checker:
         self._published: set[int] = set()
         self._stopped = threading.Event()
         bed.cleanup.callback(self._stopped.set)
+        self.till = Till(bed)
         self.deliveries: list[Delivery] = []
         self.newest_release = 0
         self.refusing: dict[str, str] = {}
@@ -72,11 +76,15 @@ class Checker:
         """Files that were served with status 200 and bytes that nobody published."""
 
     def send(self, release: bool = True) -> Round:
-        """Write an order at each shop server and a price at the centre, and publish a release, all at once."""
+        """Write an order at each shop server and a price at the centre, and publish a release, all at once.
+
+        The till writes at each server, and so does a client on loopback, which also reaches a server without a LAN.
+        """
         number, result = next(self._numbers), Round([], [])
-        with ThreadPoolExecutor(len(self._bed.hosts) + 1) as pool:
+        with ThreadPoolExecutor(2 * len(self._bed.hosts) + 1) as pool:
             jobs = [pool.submit(self._order, host, number, result) for host in self._bed.edges]
             jobs.append(pool.submit(self._price, number, result))
+            jobs += [pool.submit(self._sale, host, number, result) for host in self._bed.hosts]
             if release:
                 jobs.append(pool.submit(self._release, number, result))
         for job in jobs:
@@ -109,8 +117,18 @@ class Checker:
     def _order(self, host: Host, number: int, result: Round) -> None:
         path = f"/v1/records/orders/{host.name}-{number}"
         if self._write(Cargo.ORDER, host, path, number, result):
-            lookup = f"{path}?site={host.site}"
-            self._follow(Cargo.ORDER, host, result, lambda _: _holds(self._bed.centre, lookup, number))
+            self._follow_order(host, path, number, result)
+
+    def _sale(self, host: Host, number: int, result: Round) -> None:
+        is_edge = host in self._bed.edges
+        path = f"/v1/records/{'orders' if is_edge else 'prices'}/till-{host.name}-{number}"
+        if not self.till.sell(host, path, number):
+            result.lost_sales[host.full_name] = self.till.refusals.get(host.full_name, "")
+        elif is_edge:
+            self._follow_order(host, path, number, result)
+
+    def _follow_order(self, host: Host, path: str, number: int, result: Round) -> None:
+        self._follow(Cargo.ORDER, host, result, lambda _: _holds(self._bed.centre, f"{path}?site={host.site}", number))
 
     def _price(self, number: int, result: Round) -> None:
         path = f"/v1/records/prices/item-{number}"

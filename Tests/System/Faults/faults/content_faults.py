@@ -14,6 +14,7 @@ from pathlib import Path
 from .bed import Bed
 from .checker import CHANNEL
 from .host import Host
+from .host_faults import skip_days
 from .row import Proof, Scene
 
 RESERVE_BYTES = 256 << 20
@@ -28,6 +29,28 @@ def no_room(it: Scene) -> Iterator[Proof]:
     it.host.disk.fill(leave=200 << 20)
     yield lambda: shutil.disk_usage(it.host.data).free < RESERVE_BYTES and it.host.disk.write_error() is None
     it.host.disk.remove_fillers()
+
+
+@contextmanager
+def held(it: Scene) -> Iterator[Proof]:
+    """For three days, the shop has been switched off during its content.hours."""
+    hour, served = time.localtime().tm_hour, it.checker.newest_release
+    for host in it.targets:
+        host.settings["MESH_CONTENT_HOURS"] = f"{(hour + 8) % 24:02}:00-{(hour + 16) % 24:02}:00"
+    skip_days(it.bed, 0)
+    it.checker.send()
+
+    def is_waiting(host: Host) -> bool:
+        response = host.fetch("/v1/content")
+        return response is not None and b"content.hours" in response.body
+
+    assert it.bed.wait(lambda: all(map(is_waiting, it.bed.hosts)), 60), "the release did not wait for content.hours"
+    skip_days(it.bed, 3)
+    yield lambda: all(it.checker.served_release(host) == served for host in it.targets)
+    for host in it.targets:
+        del host.settings["MESH_CONTENT_HOURS"]
+        host.stop()
+        host.start()
 
 
 def _probe_file(host: Host, suffix: str) -> Path:

@@ -44,6 +44,8 @@ def contradictions(answers: Sequence[Answer], truth: Truth) -> list[Finding]:
     claims = [claim for claim in claims if not is_suspicion_at_copy(claim, truth)]
     # At the centre, no_peers says that every site is offline, and is no verdict on the centre.
     claims = [claim for claim in claims if (claim.subject, claim.code) != (CENTRE, "no_peers")]
+    # An incident names the server that caused it, but is a verdict on its site.
+    claims = [claim for claim in claims if claim.code != "incident"]
     alarms = {(c.answer.observer, c.subject): c for c in claims if not c.is_well and c.subject in truth.members}
     findings = []
     for claim in (claim for claim in claims if claim.is_well):

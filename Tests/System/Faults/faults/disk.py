@@ -43,6 +43,19 @@ class Disk:
         """The kernel frees the loop device when the last open file is closed."""
         subprocess.run(["umount", "--lazy", self.path], check=True)
 
+    def snapshot(self) -> Path:
+        """Copy the device's blocks. Unlike a copy of the files, that keeps their inodes and times."""
+        copy = self._image.with_suffix(".snapshot")
+        with frozen(self.path):
+            subprocess.run(["cp", "--sparse=always", self._image, copy], check=True)
+        return copy
+
+    def put_back(self, snapshot: Path) -> None:
+        """No file may be open."""
+        subprocess.run(["umount", self.path], check=True)
+        snapshot.replace(self._image)
+        self._mount()
+
     def write_error(self) -> int | None:
         """The errno with which the creation of a small file fails."""
         probe = self.path / "probe"

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A server with its own network namespace and disk, and default settings."""
+"""A server with its own network namespace and disk."""
 
 import http.client
 import json
@@ -21,6 +21,13 @@ from .disk import Disk
 HTTP_PORT = 7373
 MESH_PORT = 7374
 RESTART_SECONDS = 2
+UNVERIFIED = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+UNVERIFIED.check_hostname = False
+UNVERIFIED.verify_mode = ssl.CERT_NONE
+# Unlike TLS 1.3, this version resumes a session without a key exchange, which would be most of the cost of a poll.
+UNVERIFIED.maximum_version = ssl.TLSVersion.TLSv1_2
+
+_tables = count(1)
 
 
 class Host(Server):
@@ -36,8 +43,8 @@ class Host(Server):
         self.data = self.disk.path / "data"
         self.settings: dict[str, str] = {}
         """Environment variables for meshd."""
-        self.uses_tls = False
         self.crashes: list[int] = []
+        self._session: ssl.SSLSession | None = None
         self._starts = count(1)
         self._supervised = False
         self._restart_at: float | None = None
@@ -57,6 +64,11 @@ class Host(Server):
         self._supervised = False
         return super().stop(how)
 
+    def crash(self) -> None:
+        """Kill the server, and leave its restart to `supervise`."""
+        self._restart_at = time.monotonic() + RESTART_SECONDS
+        self.process.kill()
+
     def supervise(self) -> None:
         """Restart a server that exited by itself, as the packaged systemd unit does."""
         if not self._supervised or (status := self.process.poll()) is None:
@@ -75,10 +87,11 @@ class Host(Server):
                 connection.sock = socket.socket(socket.AF_UNIX if admin else socket.AF_INET)
             connection.sock.settimeout(timeout)
             connection.sock.connect(str(self.data / "admin.sock") if admin else ("127.0.0.1", HTTP_PORT))
-            if self.uses_tls and not admin:
-                context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-                context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-                connection.sock = context.wrap_socket(connection.sock)
+            if "MESH_HTTP_TLS_KEY" in self.settings and not admin:
+                connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                connection.sock = UNVERIFIED.wrap_socket(connection.sock, session=self._session)
+                if not connection.sock.session_reused:
+                    self._session = connection.sock.session
             yield connection
 
     def fetch(self, path: str, put: object = None, timeout: float = 10, admin: bool = False) -> Response | None:
@@ -132,7 +145,7 @@ def firewall(network: Network, address: str, hook: str, *rules: str, kind: str =
         with network.at(address):
             subprocess.run(["nft", "-f", "-"], input="\n".join(commands), text=True, check=True)
 
-    table = f"ip fault_{hook}"
+    table = f"ip fault_{next(_tables)}"
     nft(
         f"add table {table}",
         f"add chain {table} rules {{ type {kind} hook {hook} priority 0; }}",

@@ -5,8 +5,6 @@ import errno
 import os
 import resource
 import signal
-import socket
-import ssl
 import subprocess
 import threading
 import time
@@ -17,12 +15,14 @@ from pathlib import Path
 
 from .bed import Bed
 from .disk import frozen
-from .host import HTTP_PORT, Host
+from .host import Host
 from .row import Proof, Scene
+from .till import repeating
 
 DAY = 86_400
 CPU_SHARE = 0.01
-X509_V_ERR_CERT_HAS_EXPIRED = 10
+CRASH_SECONDS = 25
+SYNC_SECONDS = 3
 
 
 @contextmanager
@@ -39,6 +39,21 @@ def stop(it: Scene) -> Iterator[Proof]:
     status = it.host.stop()
     yield lambda: status == 0 and it.host.status_of("/livez") is None
     it.host.start()
+
+
+@contextmanager
+def crash_loop(it: Scene) -> Iterator[Proof]:
+    """The process is killed every 25 s, as by a memory limit. The views are judged from the third time on."""
+    killed = set()
+
+    def crash() -> None:
+        killed.add(it.host.process.pid)
+        it.host.crash()
+
+    crash()
+    with repeating(crash, CRASH_SECONDS) as is_repeating:
+        it.bed.idle(2 * CRASH_SECONDS)
+        yield lambda: is_repeating() and len(killed) >= 3
 
 
 @contextmanager
@@ -139,6 +154,25 @@ def disk_hung(it: Scene) -> Iterator[Proof]:
 
 
 @contextmanager
+def disk_slow(it: Scene) -> Iterator[Proof]:
+    """Every disk sync takes 3 s, while the till keeps selling."""
+    calls = "fsync,fdatasync"
+    options = f"--attach={it.host.process.pid}", f"--trace={calls}", f"--inject={calls}:delay_exit={SYNC_SECONDS}s"
+    tracer = it.bed.sandbox.spawn("/usr/bin/strace", "-f", *options, log=it.bed.sandbox.path / "strace.log")
+    seconds = [0.0]
+
+    def sell() -> None:
+        began = time.monotonic()
+        it.till.sell(it.host)
+        seconds.append(time.monotonic() - began)
+
+    with repeating(sell, 2) as is_selling:
+        yield lambda: is_selling() and tracer.poll() is None and max(seconds[-3:]) >= SYNC_SECONDS
+    tracer.terminate()
+    tracer.wait()
+
+
+@contextmanager
 def disk_read_only(it: Scene) -> Iterator[Proof]:
     """The file system turns read-only after an error. A reboot heals it."""
     release = it.checker.newest_release
@@ -177,11 +211,22 @@ def _set_clock(host: Host, days: int) -> None:
     draft.replace(_clock_file(host))
 
 
-def _clock_is_off_by(host: Host, days: int) -> bool:
+def clock_is_off_by(host: Host, days: int) -> bool:
     response = host.fetch("/livez")
     if response is None:
         return False
     return abs(parsedate_to_datetime(response.headers["Date"]).timestamp() - time.time() - days * DAY) < 60
+
+
+def skip_days(bed: Bed, days: int) -> None:
+    """Switch the shop off, and on again when every clock is this far ahead of the real time."""
+    for host in bed.shop:
+        host.stop()
+    for host in bed.hosts:
+        _set_clock(host, days)
+    assert bed.wait(lambda: clock_is_off_by(bed.centre, days), 30), "the centre's clock did not move"
+    for host in bed.shop:
+        host.start()
 
 
 @contextmanager
@@ -209,7 +254,7 @@ def clock_ahead(it: Scene) -> Iterator[Proof]:
     publish("future", time.strftime("--activate-at=%Y-%m-%dT06:00", time.localtime(time.time() + 90 * DAY)))
     assert it.bed.wait(has_scheduled_release, 60), "the scheduled release did not arrive"
     _set_clock(it.host, 400)
-    yield lambda: _clock_is_off_by(it.host, 400)
+    yield lambda: clock_is_off_by(it.host, 400)
     if not serves_current():
         it.bed.failures.append("a clock that peers contradict activated the scheduled release")
     _set_clock(it.host, 0)
@@ -223,45 +268,27 @@ def clock_behind(it: Scene) -> Iterator[Proof]:
     it.host.stop()
     _set_clock(it.host, -7300)
     it.host.start()
-    yield lambda: _clock_is_off_by(it.host, -7300)
+    yield lambda: clock_is_off_by(it.host, -7300)
     _set_clock(it.host, 0)
-
-
-def _issue_certificate(host: Host, seconds_left: int) -> None:
-    """Replace the host's certificate with a self-signed one that was issued for a year."""
-    key, path = (Path(host.settings[f"MESH_HTTP_TLS_{name}"]) for name in ("KEY", "CERTIFICATE"))
-    if not key.exists():
-        curve = ["-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256"]
-        subprocess.run(["openssl", "genpkey", *curve, "-out", key], check=True)
-    past = ["env", f"LD_PRELOAD={_libfaketime()}", f"FAKETIME={seconds_left - 365 * DAY:+}"]
-    names = ["-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1"]
-    draft = path.with_suffix(".draft")
-    subprocess.run([*past, "openssl", "req", "-x509", "-days", "365", "-key", key, *names, "-out", draft], check=True)
-    draft.replace(path)
-
-
-def use_tls(bed: Bed) -> None:
-    for host in bed.hosts:
-        host.uses_tls = True
-        host.settings["MESH_HTTP_TLS_KEY"] = str(bed.sandbox.path / f"{host.name}.key")
-        host.settings["MESH_HTTP_TLS_CERTIFICATE"] = str(bed.sandbox.path / f"{host.name}.crt")
-        _issue_certificate(host, 300 * DAY)
 
 
 @contextmanager
 def certificate(it: Scene) -> Iterator[Proof]:
     """The certificate of the HTTP API expires while the server runs."""
+    key, path = (Path(it.host.settings[f"MESH_HTTP_TLS_{name}"]) for name in ("KEY", "CERTIFICATE"))
+    valid, draft = path.read_bytes(), path.with_suffix(".draft")
+    past = ["env", f"LD_PRELOAD={_libfaketime()}", f"FAKETIME={15 - 365 * DAY:+}"]
+    request = ["openssl", "req", "-x509", "-days", "365", "-key", str(key), "-subj", "/CN=localhost"]
+    request += ["-addext", f"subjectAltName=DNS:localhost,IP:127.0.0.1,IP:{it.host.address}"]
+    request += ["-CA", f"{it.bed.mesh.keys}/tls.crt", "-CAkey", f"{it.bed.mesh.keys}/tls.key"]
+    subprocess.run([*past, *request, "-out", draft], check=True)
+    draft.replace(path)
 
     def is_rejected() -> bool:
-        context = ssl.create_default_context(cafile=it.host.settings["MESH_HTTP_TLS_CERTIFICATE"])
-        with it.bed.network.at(it.host.address), socket.create_connection(("127.0.0.1", HTTP_PORT), 10) as client:
-            try:
-                context.wrap_socket(client, server_hostname="localhost").close()
-            except ssl.SSLCertVerificationError as error:
-                return error.verify_code == X509_V_ERR_CERT_HAS_EXPIRED
-        return False
+        return it.till.fails_with(it.host, "certificate has expired")
 
-    _issue_certificate(it.host, 15)
-    it.bed.wait(is_rejected, 60)
+    it.bed.idle(15)
+    it.bed.wait(is_rejected, 45)
     yield is_rejected
-    _issue_certificate(it.host, 300 * DAY)
+    draft.write_bytes(valid)
+    draft.replace(path)

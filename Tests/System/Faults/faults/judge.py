@@ -11,9 +11,11 @@ from .claims import EVERYONE, Answer, Aspect, Claim, claims_of, site_of
 CENTRE = "hq/centre"
 ACCUSATION = re.compile(
     r"disk_|clock_|certificate_|content_failed|locked|damaged|database_|replaced|revoked|copied|forked"
-    r"|no_descriptors|notes_corrupt|version_incompatible"
+    r"|no_descriptors|notes_corrupt|version_incompatible|restarting|token_expiring|settings_invalid|incident"
 )
 """Issue codes that place a fault in the server itself. The others can be the effect of a fault elsewhere."""
+SYMPTOMS = ("url_failing", "requests_refused", "requests_slow")
+"""Issue codes that are true only of a server whose fault can affect the till."""
 
 
 class Harm(Enum):
@@ -33,6 +35,18 @@ class Harm(Enum):
     """The target need not replicate, and no view may call it well."""
     ISOLATED = auto()
     """No packet passes between the targets and the other servers."""
+    SPLIT = auto()
+    """No packet passes between the targets. All data must flow, and no view may call a target well."""
+    DAMAGED = auto()
+    """Data was lost. All data must flow, and no view may call the target's site well. Its servers may be well."""
+
+
+class Outage(Enum):
+    """Where a fault may stop the till, besides at a target that is slowed or broken."""
+
+    NONE = auto()
+    TARGET = auto()
+    SITE = auto()
 
 
 class Kind(StrEnum):
@@ -64,19 +78,37 @@ class Truth:
     targets: frozenset[str] = frozenset()
     cause: str = ""
     """A pattern for the part at fault, which `why` must name."""
+    headline: str = ""
+    """A pattern for the issue that the centre must list for the targets' site."""
+    outage: Outage = Outage.NONE
     codes: frozenset[str] = frozenset()
     """The accusations that are true of the targets."""
     stuck: Mapping[str, str] = field(default_factory=dict)
     """The servers whose order, price or release has not arrived, and which it is."""
     refusing: Mapping[str, str] = field(default_factory=dict)
     """The servers at which a client cannot write, and why."""
+    lost_sales: Mapping[str, str] = field(default_factory=dict)
+    """The servers that refuse the till, and why. Its token or their URL may be the cause, so they may be ready."""
     outdated: frozenset[str] = frozenset()
     """The servers that do not serve the newest release."""
 
     def has(self, server: str, *harms: Harm) -> bool:
         return server in self.targets and self.harm in harms
 
+    def is_at_target_site(self, subject: str) -> bool:
+        return site_of(subject) in map(site_of, self.targets)
+
+    def is_damaged(self, subject: str) -> bool:
+        return self.harm is Harm.DAMAGED and self.is_at_target_site(subject)
+
+    def may_stop_till(self, server: str) -> bool:
+        if self.outage is Outage.SITE:
+            return self.is_at_target_site(server)
+        return self.has(server, Harm.SLOWED, Harm.BROKEN) or (self.outage is Outage.TARGET and server in self.targets)
+
     def are_severed(self, one: str, other: str) -> bool:
+        if self.harm is Harm.SPLIT:
+            return one != other and {one, other} <= self.targets
         return self.harm is Harm.ISOLATED and (one in self.targets) != (other in self.targets)
 
     def has_path(self, server: str) -> bool:
@@ -111,7 +143,7 @@ def is_in_scope(server: str, observer: str) -> bool:
 def judge(answers: Iterable[Answer], truth: Truth) -> list[Finding]:
     """Everything that must be right once the views have had their time to notice."""
     answers = list(answers)
-    findings = list(_unexplained(answers, truth))
+    findings = [*_unexplained(answers, truth), *_unlisted(answers, truth)]
     for claim in (claim for answer in answers for claim in claims_of(answer)):
         if claim.is_well:
             findings += _false_greens(claim, truth)
@@ -147,6 +179,9 @@ def _false_greens(claim: Claim, truth: Truth) -> Iterator[Finding]:
     for server in subjects_of(claim, truth):
         if is_in_scope(server, observer) and (reason := _why_unwell(server, claim.aspect, observer, truth)):
             yield _finding(Kind.FALSE_GREEN, claim, server, reason)
+        is_about_site = claim.subject != server and claim.aspect is Aspect.HEALTH
+        if is_in_scope(server, observer) and is_about_site and truth.is_damaged(server):
+            yield _finding(Kind.FALSE_GREEN, claim, site_of(server), "nobody has acknowledged its damage")
 
 
 def _why_unwell(server: str, aspect: Aspect, observer: str, truth: Truth) -> str | None:
@@ -159,7 +194,9 @@ def _why_unwell(server: str, aspect: Aspect, observer: str, truth: Truth) -> str
         return "it does not serve the newest release" if is_known and server in truth.outdated else None
     if not truth.is_visible(server, observer):
         return None
-    if truth.has(server, Harm.AILING, Harm.OUTDATED, Harm.BROKEN):
+    if server in truth.lost_sales:
+        return f"it refuses the till ({truth.lost_sales[server]})"
+    if truth.has(server, Harm.AILING, Harm.OUTDATED, Harm.BROKEN, Harm.SPLIT):
         return "it has the fault"
     if truth.are_severed(server, observer) or truth.are_severed(server, CENTRE):
         return "it is cut off"
@@ -167,6 +204,8 @@ def _why_unwell(server: str, aspect: Aspect, observer: str, truth: Truth) -> str
 
 
 def _accuses(claim: Claim, truth: Truth) -> bool:
+    if claim.code in SYMPTOMS:
+        return not truth.may_stop_till(claim.subject)
     is_true = claim.subject in truth.targets and claim.code in truth.codes
     return not claim.is_well and not is_true and ACCUSATION.match(claim.code) is not None
 
@@ -205,6 +244,8 @@ def _are_in_contact(server: str, observer: str, truth: Truth) -> bool:
 
 def _is_healthy(server: str, observer: str, truth: Truth) -> bool:
     """Whether the server has no fault, its data flows, and the observer is in a position to know that."""
+    if server in truth.lost_sales or truth.is_damaged(server):
+        return False
     if truth.harm is Harm.NONE:
         return server not in truth.stuck and server not in truth.refusing
     if server in truth.targets or server in truth.stuck or server in truth.refusing or not truth.has_path(server):
@@ -230,6 +271,17 @@ def _unexplained(answers: list[Answer], truth: Truth) -> Iterator[Finding]:
         if not re.search(truth.cause, _explanation(answer), re.IGNORECASE):
             detail = f'said "{_explanation(answer)}", which does not match /{truth.cause}/'
             yield Finding(Kind.UNEXPLAINED, f"{answer.view} {answer.about}", answer.observer, answer.about, detail)
+
+
+def _unlisted(answers: list[Answer], truth: Truth) -> Iterator[Finding]:
+    """The centre's list of sites must name the cause. Advice does not count, because it may list many causes."""
+    for answer in answers:
+        if truth.headline and answer.observer == CENTRE and answer.view.endswith("sites") and answer.is_valid:
+            rows = [row for row in answer.body["sites"] if truth.is_at_target_site(row["site"])]
+            said = ["{code}: {message}".format_map(trouble["issue"]) for row in rows for trouble in row["trouble"]]
+            if not any(re.search(truth.headline, issue, re.IGNORECASE) for issue in said):
+                detail = f'said "{"; ".join(said) or "nothing"}", which does not match /{truth.headline}/'
+                yield Finding(Kind.UNEXPLAINED, answer.view, CENTRE, site_of(min(truth.targets)), detail)
 
 
 def _explanation(answer: Answer) -> str:

@@ -13,7 +13,7 @@ from .host import Host
 from .row import Proof, Scene
 
 
-def _own_id(host: Host) -> str:
+def own_id(host: Host) -> str:
     return str(host.admin("GET", "/v1/status").json()["id"])
 
 
@@ -21,7 +21,7 @@ def _peers(host: Host) -> list[Any]:
     return list(host.admin("GET", "/v1/peers").json()["peers"])
 
 
-def _copy_data(source: Path, target: Path) -> None:
+def copy_data(source: Path, target: Path) -> None:
     shutil.copytree(source, target, symlinks=True, ignore=shutil.ignore_patterns("*.sock"))
 
 
@@ -52,10 +52,8 @@ def locked(it: Scene) -> Iterator[Proof]:
     it.bed.centre.ctl("unlock", it.host.full_name, f"--confirm={it.host.name}")
 
 
-@contextmanager
-def replaced(it: Scene) -> Iterator[Proof]:
-    """The server dies with its disk, and a new one takes over its name and address."""
-    old, ticket = _own_id(it.host), it.bed.sandbox.path / "replacement.ticket"
+def replace_server(it: Scene) -> None:
+    ticket = it.bed.sandbox.path / "replacement.ticket"
     it.host.stop(signal.SIGKILL)
     shutil.rmtree(it.host.data)
     options = f"--keys={it.bed.mesh.keys}", f"--out={ticket}", f"--confirm={it.host.name}"
@@ -63,16 +61,30 @@ def replaced(it: Scene) -> Iterator[Proof]:
     it.host.ctl("join", ticket, f"--data={it.host.data}")
     it.host.start()
     _await_refill(it)
-    yield lambda: _own_id(it.host) != old
+
+
+@contextmanager
+def replaced(it: Scene) -> Iterator[Proof]:
+    """The server dies with its disk, and a new one takes over its name and address."""
+    old = own_id(it.host)
+    replace_server(it)
+    if it.host is it.bed.centre:
+        # The tokens of the centre's own site were lost with its only server.
+        it.till.issue_token(it.host.site)
+    yield lambda: own_id(it.host) != old
+
+
+def revoke_server(it: Scene) -> None:
+    it.host.stop(signal.SIGKILL)
+    it.bed.hosts.remove(it.host)
+    it.bed.centre.ctl("revoke", it.host.full_name, f"--keys={it.bed.mesh.keys}", f"--confirm={it.host.name}")
 
 
 @contextmanager
 def revoked(it: Scene) -> Iterator[Proof]:
     """The server is stolen, and revoked at the centre."""
-    old = _own_id(it.host)
-    it.host.stop(signal.SIGKILL)
-    it.bed.hosts.remove(it.host)
-    it.bed.centre.ctl("revoke", it.host.full_name, f"--keys={it.bed.mesh.keys}", f"--confirm={it.host.name}")
+    old = own_id(it.host)
+    revoke_server(it)
     yield lambda: any(peer["id"] == old and peer["state"] == "revoked" for peer in _peers(it.bed.centre))
 
 
@@ -81,26 +93,13 @@ def restored(it: Scene) -> Iterator[Proof]:
     """The server goes on from an older image of its disk."""
     image = it.bed.sandbox.path / "image"
     it.host.stop()
-    _copy_data(it.host.data, image)
+    copy_data(it.host.data, image)
     it.host.start()
     later = it.checker.send(release=False).deliveries
     has_later_writes = it.bed.wait(lambda: later and all(delivery.arrived for delivery in later), 60)
     it.host.stop(signal.SIGKILL)
     shutil.rmtree(it.host.data)
-    _copy_data(image, it.host.data)
+    copy_data(image, it.host.data)
     it.host.start()
     _await_refill(it)
     yield lambda: has_later_writes
-
-
-@contextmanager
-def copied(it: Scene) -> Iterator[Proof]:
-    """A copy of the server's disk runs on a third host of the LAN."""
-    copy = it.bed.new_host(it.host.site, "copy")
-    copy.settings = it.host.settings
-    it.host.stop()
-    _copy_data(it.host.data, copy.data)
-    it.host.start()
-    copy.start()
-    yield lambda: _own_id(copy) == _own_id(it.host)
-    copy.stop()

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Faults of the LAN, the WAN link and the router."""
 
+import signal
 import socket
 import socketserver
 import subprocess
@@ -105,6 +106,14 @@ def no_tcp(it: Scene) -> Iterator[Proof]:
 
 
 @contextmanager
+def split(it: Scene) -> Iterator[Proof]:
+    """The switch isolates the shop's servers from each other. Both reach the centre and the till."""
+    one, other = it.targets
+    with it.bed.network.partition(one.address, [other.address]):
+        yield lambda: all(not a.can_send(b) and a.can_send(it.bed.centre) for a, b in ((one, other), (other, one)))
+
+
+@contextmanager
 def flapping(it: Scene) -> Iterator[Proof]:
     """The WAN link has dropped out four times, for five seconds each, while the shop and the centre were writing."""
     outages, deliveries = [], []
@@ -198,6 +207,27 @@ def meter_behind_nat(bed: Bed) -> None:
     Path("/proc/sys/net/netfilter/nf_conntrack_tcp_loose").write_text("0")
     for host in bed.shop:
         host.settings["MESH_MESH_METERED"] = "true"
+
+
+@contextmanager
+def dead_metered(it: Scene) -> Iterator[Proof]:
+    """An idle shop on a metered link loses power, so nothing closes its connection."""
+
+    def is_reported() -> bool:
+        sites = it.bed.centre.admin("GET", "/v1/sites").json()["sites"]
+        return any(site["site"] == it.host.site and site["state"] != "well" for site in sites)
+
+    it.bed.idle(15)
+    with _block_wan(it):
+        for host in it.targets:
+            host.stop(signal.SIGKILL)
+        # A release has a deadline of its own, which would hide that a price has none.
+        it.checker.send_price()
+        if not it.bed.wait(is_reported, 30):
+            it.bed.failures.append("false green: the centre called the shop well after a price had waited 30 s")
+        yield lambda: all(host.status_of("/livez") is None for host in it.targets)
+    for host in it.targets:
+        host.start()
 
 
 @contextmanager

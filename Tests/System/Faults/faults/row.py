@@ -9,7 +9,8 @@ from enum import StrEnum
 from .bed import Bed
 from .checker import Checker
 from .host import Host
-from .judge import Harm
+from .judge import Harm, Outage
+from .till import Till
 
 
 class Target(StrEnum):
@@ -34,6 +35,10 @@ class Scene:
     def host(self) -> Host:
         return self.targets[0]
 
+    @property
+    def till(self) -> Till:
+        return self.checker.till
+
 
 Proof = Callable[[], bool]
 """Whether the fault is in effect. The trial asks at the start, and again before it heals the fault."""
@@ -53,8 +58,12 @@ class Row:
     """Changes the bed before the servers start."""
     report_seconds: float = 60
     """The time for views to follow a change: the manual's 45 s for stuck records, and 15 s for polling."""
+    headline: str = ""
+    """A pattern for the issue that the centre must list for the target's site."""
+    outage: Outage = Outage.NONE
+    needs_tls: bool = False
     bars_clients: bool = False
-    """Real clients cannot use the target, although the checker can."""
+    """No client that verifies TLS can use the target, so it must not be ready."""
     silences: bool = False
     """The target need not respond to the survey."""
     codes: frozenset[str] = frozenset()
@@ -79,3 +88,4 @@ class Result:
     failures: list[str] = field(default_factory=list)
     false_greens: int = 0
     false_reds: int = 0
+    cpu_seconds: float = 0

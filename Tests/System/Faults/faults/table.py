@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The table of faults. The longest row comes first, so that it runs beside the others."""
+"""The table of faults. The longest rows come first, so that they run beside the others."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -7,17 +7,21 @@ from dataclasses import replace
 
 from . import content_faults as content
 from . import host_faults as host
+from . import incident_faults as incident
 from . import member_faults as member
 from . import network_faults as network
 from . import route_faults as route
+from . import till_faults as till
 from .bed import Bed
-from .judge import Harm
+from .judge import Harm, Outage
 from .row import Injector, Proof, Row, Scene, Target
 
 GATEWAY, NEIGHBOUR, CENTRE, SITE = Target.GATEWAY, Target.NEIGHBOUR, Target.CENTRE, Target.SITE
 EACH = GATEWAY, NEIGHBOUR, CENTRE
 SLOW = 105
 """The manual allows 90 s where the only evidence is a missing report, and less for a stalled release or a copy."""
+COPY = "^incident.*(cop[yi]|clon)"
+ROLLBACK = "^incident(?=.*floor)(?=.*number)(?=.*roll)"
 NO_SPACE = "disk_full", "disk_low", "content_failed"
 
 
@@ -46,10 +50,75 @@ def failover_rows(seed: str, prepare: Callable[[Bed], None]) -> list[Row]:
 
 ROWS: list[Row] = [
     *Row("forgetful-nat", Harm.MASKED, network.forgetful_nat, prepare=network.meter_behind_nat).at(SITE),
+    *Row("crash-loop", Harm.BROKEN, host.crash_loop, "restart", headline="^restarting", silences=True)
+    .shown_as("restarting")
+    .at(NEIGHBOUR),
+    *Row("disk-slow", Harm.BROKEN, host.disk_slow, "disk", headline="disk").shown_as("disk_stalled").at(NEIGHBOUR),
+    *Row("held", Harm.OUTDATED, content.held, "kiosk", host.fake_clocks, headline="content.hours").at(SITE),
+    *Row("split", Harm.SPLIT, network.split, headline="s1/a.*s1/b|s1/b.*s1/a").at(SITE),
+    *Row(
+        "dead-metered",
+        Harm.ISOLATED,
+        network.dead_metered,
+        prepare=network.meter_behind_nat,
+        headline="^(away|suspect)",
+        silences=True,
+    ).at(SITE),
+    *Row("loopback", Harm.AILING, till.loopback, "loopback", headline="loopback", outage=Outage.TARGET).at(NEIGHBOUR),
+    *Row(
+        "wrong-address",
+        Harm.AILING,
+        till.wrong_address,
+        "certificate",
+        headline="certificate",
+        outage=Outage.TARGET,
+        needs_tls=True,
+    ).at(NEIGHBOUR),
+    *Row("stranded-stock", Harm.ISOLATED, till.stranded_stock, headline="stock", outage=Outage.SITE, silences=True).at(
+        NEIGHBOUR
+    ),
+    *Row(
+        "token-expiring", Harm.AILING, till.token_expiring, "token", host.fake_clocks, headline="^token_expiring.*till-"
+    )
+    .shown_as("token_expiring")
+    .at(SITE),
+    *Row(
+        "token-expired",
+        Harm.AILING,
+        till.token_expired,
+        "token",
+        headline="token.*expired|expired.*token",
+        outage=Outage.TARGET,
+    )
+    .shown_as("token_expiring")
+    .at(SITE),
+    *Row(
+        "invalid-settings",
+        Harm.AILING,
+        till.invalid_settings,
+        "settings",
+        till.use_settings_files,
+        headline="^settings_invalid",
+    )
+    .shown_as("settings_invalid")
+    .at(NEIGHBOUR),
+    *Row("stranger", Harm.NONE, till.stranger).at(SITE),
+    *Row("copied", Harm.BROKEN, incident.copied, report_seconds=SLOW, headline=COPY)
+    .shown_as("copied", "incident")
+    .at(NEIGHBOUR),
+    *Row("cloned", Harm.BROKEN, incident.cloned, prepare=incident.one_server, headline=COPY)
+    .shown_as("copied", "incident")
+    .at(GATEWAY),
+    *Row("discarded", Harm.DAMAGED, incident.discarded, headline="^incident.*discard")
+    .shown_as("incident")
+    .at(NEIGHBOUR),
+    *Row("rolled-back", Harm.DAMAGED, incident.rolled_back, prepare=incident.one_server, headline=ROLLBACK)
+    .shown_as("incident")
+    .at(GATEWAY),
     *Row("none", Harm.NONE, nothing).at(SITE),
     *Row("wan-cut", Harm.MASKED, network.wan_cut).at(GATEWAY, NEIGHBOUR),
     *Row("wan-cut", Harm.ISOLATED, network.wan_cut).at(SITE),
-    *Row("cable", Harm.ISOLATED, network.cable).at(*EACH),
+    *Row("cable", Harm.ISOLATED, network.cable, outage=Outage.TARGET).at(*EACH),
     *Row("deaf", Harm.ISOLATED, network.deaf).at(*EACH),
     *Row("mute", Harm.ISOLATED, network.mute).at(*EACH),
     *Row("second-site", Harm.MASKED, network.second_site, prepare=network.add_second_site).at(GATEWAY),
@@ -82,7 +151,15 @@ ROWS: list[Row] = [
     *Row("inodes", Harm.BROKEN, host.inodes, "disk|inode|space", report_seconds=SLOW).shown_as(*NO_SPACE).at(*EACH),
     *clock_rows("clock-ahead", host.clock_ahead),
     *clock_rows("clock-behind", host.clock_behind),
-    *Row("certificate", Harm.AILING, host.certificate, "certificate", host.use_tls, bars_clients=True)
+    *Row(
+        "certificate",
+        Harm.AILING,
+        host.certificate,
+        "certificate",
+        outage=Outage.TARGET,
+        needs_tls=True,
+        bars_clients=True,
+    )
     .shown_as("certificate_expiring", "certificate_expired")
     .at(*EACH),
     *Row("no-room", Harm.OUTDATED, content.no_room, "kiosk").shown_as("content_failed").at(GATEWAY, NEIGHBOUR),
@@ -93,7 +170,6 @@ ROWS: list[Row] = [
     *Row("replaced", Harm.NONE, member.replaced).at(*EACH),
     *Row("revoked", Harm.NONE, member.revoked).at(GATEWAY, NEIGHBOUR),
     *Row("restored", Harm.NONE, member.restored).at(NEIGHBOUR),
-    *Row("copied", Harm.BROKEN, member.copied, report_seconds=SLOW).shown_as("copied").at(NEIGHBOUR),
 ]
 
 SAMPLE = ("wan-cut:site", "disk-hung:gateway", "disk-full:neighbour", "probe:neighbour")

@@ -3,6 +3,7 @@
 
 import json
 import math
+import os
 import signal
 import sys
 import time
@@ -19,7 +20,7 @@ from .checker import Cargo, Checker, Delivery
 from .claims import Answer
 from .coverage import contradictions, omissions
 from .host import Host
-from .judge import Finding, Harm, Kind, Truth, false_accusations, judge, relapses
+from .judge import Finding, Harm, Kind, Outage, Truth, false_accusations, judge, relapses
 from .row import Result, Row, Scene, Target
 from .survey import survey
 from .table import ROWS
@@ -71,6 +72,7 @@ class Trial:
             self.row.prepare(self.bed)
         self.bed.start()
         self._await_service()
+        self.checker.till.enrol()
         self._deliver(self._healthy_truth(), HEALING_SECONDS)
         self._await_agreement(self._healthy_truth, commands=False)
         self._await_one_gateway(lambda: None, time.monotonic())
@@ -122,7 +124,8 @@ class Trial:
         """The truth without observations."""
         targets = frozenset(host.full_name for host in self.targets)
         row = self.row
-        return replace(self._healthy_truth(), harm=row.harm, targets=targets, cause=row.cause, codes=row.codes)
+        outage = Outage.TARGET if row.silences and row.outage is Outage.NONE else row.outage
+        return Truth(self._healthy_truth().members, row.harm, targets, row.cause, row.headline, outage, row.codes)
 
     def _faulty_truth(self) -> Truth:
         truth = self._suspicions()
@@ -140,7 +143,8 @@ class Trial:
         refusing = dict(self.checker.refusing)
         if self.row.bars_clients:
             refusing |= dict.fromkeys(truth.targets, "clients reject it")
-        return replace(truth, stuck=stuck, refusing=refusing, outdated=frozenset(outdated))
+        lost_sales = dict(self.checker.till.refusals)
+        return replace(truth, stuck=stuck, refusing=refusing, lost_sales=lost_sales, outdated=frozenset(outdated))
 
     def _await_service(self) -> None:
         def serves(host: Host) -> bool:
@@ -157,6 +161,9 @@ class Trial:
         for cargo, host, response in sent.refusals:
             if not truth.may_refuse(host.full_name, is_release=cargo is Cargo.RELEASE):
                 self._fail(f"{host.full_name} did not take the {cargo}: {response}")
+        for server, reason in sent.lost_sales.items():
+            if not truth.may_stop_till(server):
+                self._fail(f"{server} refused the till: {reason}")
         required = [
             delivery
             for delivery in sent.deliveries
@@ -284,6 +291,7 @@ def main(name: str, programs: str, keep: str = "") -> None:
         result = trial.conclude()
         if keep and result.failures:
             trial.save(Path(keep), result)
+    result.cpu_seconds = sum(os.times()[:4])
     print(json.dumps(asdict(result)))
 
 
