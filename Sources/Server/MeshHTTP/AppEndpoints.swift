@@ -16,6 +16,11 @@ struct AppEndpoints: Sendable {
     /// Tells the site, and apps on the segment, until the task is cancelled.
     func tell() async {
         while !Task.isCancelled {
+            // Without a free descriptor the host seems to have no address, so the last list stays.
+            guard own.areKnown else {
+                try? await Task.sleep(for: .seconds(5))
+                continue
+            }
             // On a full disk it is tried again; until then apps know the other servers.
             try? await siteDirectory.publish(urls)
             if configuration.isAnnounced, mesh.discovery, let port = own.listen?.port {

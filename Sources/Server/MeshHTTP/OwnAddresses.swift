@@ -15,6 +15,12 @@ struct OwnAddresses: Sendable {
     /// `http.urls` if it is set, or else a URL for each of `hosts`.
     var urls: [String] { configuration.urls.isEmpty ? hosts.map(url(of:)) : configuration.urls }
 
+    /// False while the URLs depend on interfaces that cannot be listed.
+    var areKnown: Bool {
+        !urls.isEmpty || !["0.0.0.0", "::"].contains(listen?.bareHost)
+            || (try? System.enumerateDevices()) != nil
+    }
+
     var hosts: [String] {
         guard let host = listen?.bareHost else { return [] }
         guard ["0.0.0.0", "::"].contains(host) else {
