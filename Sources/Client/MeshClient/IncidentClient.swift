@@ -21,6 +21,14 @@ package struct IncidentClient: Sendable {
             Call(method: "POST", path: path(of: incident, "/acknowledgement")))
     }
 
+    package func discarded(_ incident: String, _ namespace: String, at server: String) async throws
+        -> AnswerLines
+    {
+        let path: String =
+            "/v1/discarded/\(NodeClient.escape(namespace))/\(NodeClient.escape(server))"
+        return try await node.lines("\(path)?incident=\(NodeClient.escape(incident))")
+    }
+
     private func path(of incident: IncidentView, _ suffix: String = "") -> String {
         "/v1/incidents/\(NodeClient.escape(incident.id))\(suffix)?site=\(NodeClient.escape(incident.site))"
     }

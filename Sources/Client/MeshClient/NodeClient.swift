@@ -326,14 +326,7 @@ public struct NodeClient: Sendable {
         return try await client.signedExport(namespace)
     }
 
-    package func discarded(_ incident: String, _ namespace: String, at server: String) async throws
-        -> AnswerLines
-    {
-        let path: String = "/v1/discarded/\(Self.escape(namespace))/\(Self.escape(server))"
-        return try await lines("\(path)?incident=\(Self.escape(incident))")
-    }
-
-    private func lines(_ path: String) async throws -> AnswerLines {
+    func lines(_ path: String) async throws -> AnswerLines {
         let call = Call(path: path, headers: [("Accept", "application/x-ndjson")])
         return AnswerLines(parts: try await connection.parts(call))
     }

@@ -24,12 +24,12 @@ package struct RuleContext: Sendable {
     /// The values that stay purged although their lists are lost.
     package var barriers: [Scope: DotSet] = [:]
     /// The key under which this node encrypts its records at rest.
-    package var seal: StorageSeal?
+    let seal: StorageSeal?
 
     /// Names a node.
     package init(
         root: RootDocument, key: SigningKey, certificates: [Certificate], lineageLives: Int,
-        fleet: FleetState = FleetState()
+        fleet: FleetState = FleetState(), seal: StorageSeal? = nil
     ) {
         precondition(2...CommitHeader.inheritsMax ~= lineageLives, "\(lineageLives) lives")
         self.lineageLives = lineageLives
@@ -37,6 +37,7 @@ package struct RuleContext: Sendable {
         self.key = key
         self.certificates = certificates.map(fleet.cumulative)
         self.fleet = fleet
+        self.seal = seal
     }
 
     var mesh: MeshID { root.meshID }

@@ -294,10 +294,9 @@ package final class Store: Sendable {
     private func perform(_ jobs: [StoreJob]) {
         let input = nextInput()
         var context = RuleContext(
-            root: identity.root, key: identity.nodeKey,
-            certificates: certificates.own, lineageLives: lineageLives, fleet: fleet.state)
+            root: identity.root, key: identity.nodeKey, certificates: certificates.own,
+            lineageLives: lineageLives, fleet: fleet.state, seal: seal)
         purging.constrain(&context)
-        context.seal = seal
         let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
         caches.counts.beginTransaction()
         records.perform(transaction, under: lease) { result in

@@ -56,6 +56,16 @@ struct ProcessState {
         input.findings = findings
     }
 
+    mutating func beat(at wall: UInt64) -> Bool {
+        let isRestored: Bool = pulse.observe(machineGeneration: vmClock?.generation)
+        return pulse.beat(at: wall) || isRestored
+    }
+
+    mutating func beginTransaction(at wall: UInt64) -> Bool {
+        _ = pulse.observe(machineGeneration: vmClock?.generation)
+        return pulse.beginTransaction(at: wall)
+    }
+
     mutating func begin(_ next: Life) {
         guard next != life else { return }
         if !pulse.endLife() { earlier = (earlier + [life]).suffix(Self.livesMax) }
@@ -86,16 +96,7 @@ extension Store {
     /// - Parameter wall: milliseconds since 1970 by the host's clock.
     package func beat(at wall: UInt64) {
         present.withLock {
-            let isRestored: Bool = $0.pulse.observe(machineGeneration: $0.vmClock?.generation)
-            if $0.pulse.beat(at: wall) || isRestored { machine?.write(.none) }
-        }
-    }
-
-    /// Begins a writer generation whenever the hypervisor reports a restore.
-    package func watch(_ device: VMClock?) {
-        present.withLock {
-            $0.vmClock = device
-            _ = $0.pulse.observe(machineGeneration: device?.generation)
+            if $0.beat(at: wall) { machine?.write(.none) }
         }
     }
 
@@ -109,10 +110,9 @@ extension Store {
         var input = present.withLock { present in
             // A machine that is put back twice may draw the same bits twice.
             let spare = Life(drawn: UInt64(littleEndianBytes: chance) ^ now)
-            _ = present.pulse.observe(machineGeneration: present.vmClock?.generation)
             return RuleInput(
                 life: present.life, earlier: present.earlier,
-                hasSkipped: present.pulse.beginTransaction(at: wall()), isFeedAhead: isFeedAhead,
+                hasSkipped: present.beginTransaction(at: wall()), isFeedAhead: isFeedAhead,
                 spareLife: spare,
                 spareEpoch: Array(chance.suffix(8)), stamp: present.stamp, wall: now,
                 rights: rights.directory)

@@ -59,7 +59,8 @@ def test_the_orders_of_a_revoked_server_are_recovered_or_erased(mesh):
     assert a.http("PUT", "/v1/files/orders/scan?ack=site:2&wait=20s", b"scan").status == 201
     put(a, "orders", orders, "site:2")
     add(-30, "site:2")
-    assert a.http("PATCH", "/v1/records/cards/ann?ack=site:2&wait=20s", {"points": 2}).status == 200
+    patch = {"Content-Type": "application/merge-patch+json"}
+    assert a.http("PATCH", "/v1/records/cards/ann?ack=site:2&wait=20s", {"points": 2}, patch).status == 200
     a.stop(signal.SIGKILL)
     b.stop()
     centre.start()

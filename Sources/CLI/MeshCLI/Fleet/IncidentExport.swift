@@ -22,7 +22,8 @@ struct IncidentExport: AsyncParsableCommand {
 
     func run() async throws {
         var isComplete: Bool = true
-        for try await line in try await connection.client().discarded(id, namespace, at: from) {
+        let client: IncidentClient = IncidentClient(try connection.client())
+        for try await line in try await client.discarded(id, namespace, at: from) {
             guard line.starts(with: #"{"warning":"#.utf8) else {
                 Console.write(line + [10])
                 continue

@@ -278,18 +278,18 @@ struct CommitIngester {
             let isFill: Bool = !isRun || header.last <= frontier
             let overlapping: [HeldCommit] = work.commits(of: header.log, overlapping: header.range)
             let rivals: [HeldCommit] = ForkResolver.rivals(of: header, among: overlapping, in: work)
-            for rival in rivals where header.author.node == context.node {
-                // A losing commit is removed with its superseded records.
-                followUps.forkLosses.suspects[header.log, default: []] +=
-                    work.records(of: header.log, in: rival.header.range).filter { !$0.isLive }.map(
-                        \.held)
-            }
             if isFill {
                 evidence.checkAdjacentCommits(
                     of: admitted.commit, in: &work, followUps: &followUps, outcome: &outcome)
             }
             if rivals.contains(where: { !work.isStray($0.header, in: context.mesh) }) {
                 damage.inspect(contested: admitted, in: &work)
+            }
+            for rival in rivals where header.author.node == context.node {
+                // A losing commit is removed with its superseded records.
+                followUps.forkLosses.suspects[header.log, default: []] +=
+                    work.records(of: header.log, in: rival.header.range).filter { !$0.isLive }.map(
+                        \.held)
             }
             if !rivals.isEmpty,
                 !forks.resolve(

@@ -34,7 +34,9 @@ extension StorageBackend {
         request.writeRefusal = StoreError(refusal: DiskProbe(directory).testReopening())
         let storage = try open(request) { StorageMonitor.log($0, to: logger) }
         storage.store.repairs.enable(following: storage.journal)
-        do { storage.store.watch(try configuration.vmClockDevice.flatMap(VMClock.init)) } catch {
+        do {
+            try configuration.vmClockDevice.flatMap(VMClock.init)?.attach(to: storage.store)
+        } catch {
             logger.log(.storeOperationFailed, "Cannot read the VM generation: \(error)")
         }
         return storage
