@@ -11,11 +11,52 @@ internal import MeshReplication
 struct ForkLosses {
     private enum Phase { case idle, readingHistory, readingKeys }
 
+    /// The most headers of a log that respond to one message.
+    private static let probesMax: Int = 32
+
     /// This node's logs of which a fork was shown in this transaction.
-    var forked: Set<LogName> = []
+    private var forked: Set<LogName> = []
     /// Superseded records of this node's forked logs.
     var suspects: [LogName: [HeldVersion]] = [:]
     private var phase: Phase = .idle
+    private var probes: [LogName: [UInt64]] = [:]
+
+    /// Notes that another node's record has superseded one of this node.
+    ///
+    /// Two branches have equal digests if both are wholly superseded. So the sender of a successor
+    /// that is not fresh gets the old record's header, which contradicts any other branch.
+    mutating func note(
+        _ own: HeldVersion, of scope: Scope, replacedBy new: HeldVersion, now: UInt64,
+        in work: Workspace
+    ) {
+        if scope.isOfMesh { return }
+        let log: LogName = LogName(scope: scope, author: own.dot.author)
+        if work.head(log).forksAt != nil { suspects[log, default: []].append(own) }
+        let written: UInt64 = new.record.stamp.milliseconds
+        let isFresh: Bool =
+            new.record.stamp > own.record.stamp
+            && max(now, written) - min(now, written) <= Pulse.millisecondsMax
+        if !isFresh, !work.lives(in: scope).isSealed(log.author, through: 1) {
+            probes[log, default: []].append(own.dot.sequence)
+        }
+    }
+
+    /// Sends those headers after a message, and returns the proof of a fork that a header revealed.
+    mutating func finish(_ message: CommitsMessage, at node: NodeID, outcome: inout IngestOutcome) {
+        if outcome.isFork, message.author.node == node {
+            forked.insert(message.log)
+        } else if outcome.isFork, message.commits.allSatisfy(\.records.isEmpty) {
+            outcome.evidence.append(.evidence(message.scope, message.author))
+        }
+        if probes.isEmpty { return }
+        for (log, sequences) in probes.sorted(by: { $0.key < $1.key }) {
+            outcome.evidence.append(
+                .commits(
+                    log.scope, log.author, holding: sequences.sorted().suffix(Self.probesMax),
+                    withRecords: false))
+        }
+        probes = [:]
+    }
 
     /// Returns what the next call reads, or nil at the end.
     mutating func resume(_ context: RuleContext, now: UInt64, in work: inout Workspace) -> Needs? {

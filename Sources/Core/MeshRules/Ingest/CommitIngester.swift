@@ -93,9 +93,7 @@ struct CommitIngester {
         {
             author.leaveInitialGeneration(in: &work)
         }
-        if outcome.isFork, log.author.node == context.node {
-            followUps.forkLosses.forked.insert(log)
-        }
+        followUps.forkLosses.finish(received.message, at: context.node, outcome: &outcome)
         let head: LogHead = work.head(log)
         outcome.frontier = head.frontier
         outcome.commit = head.isWhole ? head.id : nil

@@ -8,6 +8,7 @@ internal import MeshTrust
 /// Stores an admitted commit, and merges each of its records into the live versions of its key.
 struct CommitMerger {
     private let node: NodeID
+    private let now: UInt64
     private let root: RootDocument
     private let ownCertificates: [Certificate]
     /// The generations in which this process has written, so that it should know all their records.
@@ -18,6 +19,7 @@ struct CommitMerger {
 
     init(_ context: RuleContext, input: RuleInput) {
         node = context.node
+        now = input.wall
         root = context.root
         ownCertificates = context.certificates
         ownGenerations =
@@ -99,10 +101,8 @@ struct CommitMerger {
                     rescue(old, of: scope, in: &work, followUps: &followUps)
                 }
                 work.supersede(old, in: scope, by: held.dot)
-                guard old.dot.author.node == node else { continue }
-                let log: LogName = LogName(scope: scope, author: old.dot.author)
-                if work.head(log).forksAt != nil {
-                    followUps.forkLosses.suspects[log, default: []].append(old)
+                if old.dot.author.node == node, held.dot.author.node != node {
+                    followUps.forkLosses.note(old, of: scope, replacedBy: held, now: now, in: work)
                 }
             }
             work.insert(held, in: scope, bytes: bytes)
