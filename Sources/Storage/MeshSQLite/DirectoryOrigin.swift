@@ -23,7 +23,7 @@ struct DirectoryOrigin {
             guard symlink("certificate", link) == 0 else { return nil }
         }
         var records: stat = stat()
-        let birth: UInt64 = lstat(link, &status) == 0 ? UInt64(status.st_ino) : 0
+        let birth: UInt64 = mesh_birth_nanoseconds(link)
         guard birth != 0, stat(directory.database, &records) == 0, stat(link, &status) == 0 else {
             return nil
         }
