@@ -31,7 +31,7 @@ package struct Diagnosis {
         }
         let health = assessment.findings(about: server)
         let notices: [HealthIssue] = assessment.reportedNotices.filter { $0.subject == server.name }
-        let first = (health.issues + notices).first {
+        let first = (notices + health.issues).first {
             !(server.isLinked && $0.code == .notObserved)
         }
         if server.path == .absent || health.standing.state == .away {

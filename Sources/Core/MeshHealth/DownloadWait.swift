@@ -9,8 +9,9 @@ package struct DownloadWait: Codable, Equatable, Sendable {
     private static let limitSeconds: UInt64 = 26 * 3600
 
     private let active: String?
+    private let target: String
     private let bytes: UInt64
-    private let since: UInt64
+    private var since: UInt64
 
     /// Continues the last wait, unless the download has ended or advanced.
     ///
@@ -19,12 +20,18 @@ package struct DownloadWait: Codable, Equatable, Sendable {
         after last: DownloadWait?, status: ChannelProgress, now: UInt64
     ) -> DownloadWait? {
         guard status.phase == .fetching else { return nil }
-        let active: String? = status.active?.description
-        if let last, last.active == active, status.bytesHere <= last.bytes, last.since <= now {
-            return last
+        var wait: DownloadWait = DownloadWait(
+            active: status.active?.description, target: status.target.description,
+            bytes: status.bytesHere, since: now)
+        if let last, last.active == wait.active, last.since <= now {
+            // A newer release is no progress, and has its own byte count.
+            if last.target != wait.target {
+                wait.since = last.since
+                return wait
+            }
+            if wait.bytes <= last.bytes { return last }
         }
-        return status.reason.contains(ContentWatch.hoursSetting)
-            ? DownloadWait(active: active, bytes: status.bytesHere, since: now) : nil
+        return status.reason.contains(ContentWatch.hoursSetting) ? wait : nil
     }
 
     /// Whether the hours have passed without any progress.

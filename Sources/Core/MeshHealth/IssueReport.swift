@@ -68,13 +68,17 @@ extension [HealthIssue] {
     /// The list of troubles is more recent, so an issue that has left it is not added.
     func merging(_ reported: [HealthIssue]) -> [HealthIssue] {
         var merged: [HealthIssue] = self
+        var added: [HealthIssue] = []
         for issue in reported {
             if let index = firstIndex(where: issue.isSameFinding) {
                 merged[index].parameters.merge(issue.parameters) { known, _ in known }
             } else if !ServerReport.Trouble.all.contains(where: { $0.code == issue.code }) {
-                merged.append(issue)
+                added.append(issue)
             }
         }
+        // A fault is usually the cause of a stall.
+        let stall: Int? = firstIndex { $0.code.kind >= .stall && $0.code != .suspect }
+        merged.insert(contentsOf: added, at: stall ?? count)
         return merged
     }
 }

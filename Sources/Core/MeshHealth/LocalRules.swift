@@ -108,7 +108,8 @@ struct LocalRules: Sendable {
     private var waits: [HealthIssue] {
         var issues: [HealthIssue] = facts.isStockStranded ? [HealthIssue(.stockStranded, name)] : []
         if let (reason, since) = facts.obstacle, facts.now.since(since) >= Self.unreadyLimit,
-            faults.isEmpty, reported(.certificateExpired).isEmpty
+            faults.allSatisfy({ $0.code == .clockWrong || $0.code == .damaged }),
+            reported(.certificateExpired).isEmpty
         {
             let age: HealthIssue.Value = .seconds(facts.now.since(since))
             issues.append(

@@ -40,7 +40,9 @@ struct PeerRules: Sendable {
                 issues: server.isMember ? [HealthIssue(.notObserved, server.name)] : [],
                 channels: [], unproven: everything)
         }
-        let locks = locks(of: server)
+        // A locked server may have asked only its neighbour for the key.
+        let observed: [HealthIssue] = shared.observations[server.name] ?? []
+        let locks = locks(of: server).merging(observed.filter { $0.code == .locked })
         let standing = corrected(server, isLocked: !locks.isEmpty)
         let reported = reported(by: server)
         let own: [HealthIssue] = standing.ownIssues
@@ -153,7 +155,11 @@ struct PeerRules: Sendable {
         switch server.state {
         case .suspect: return HealthIssue(.suspect, server.fullName)
         case .away:
-            let last = server.report?.troubles.filter { $0 != .linkBlocked }.map(\.name) ?? []
+            var last = server.report?.troubles.filter { $0 != .linkBlocked }.map(\.name) ?? []
+            for issue in server.report?.issues ?? []
+            where issue.subject.isEmpty && !last.contains(issue.code) {
+                last.append(issue.code)
+            }
             var cause: String? = onlineSites.contains(server.site) ? nil : HealthIssue.siteOffline
             if sitesWithStrandedStock.contains(server.site) {
                 cause = HealthIssue.Code.stockStranded.rawValue

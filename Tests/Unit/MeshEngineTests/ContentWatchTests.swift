@@ -60,13 +60,13 @@ private struct Shop {
         var wait: DownloadWait?
         func isOverdue(hour: UInt64, bytes: UInt64, _ reason: String = "content.hours") -> Bool {
             let status = ChannelProgress(
-                channel: "web", active: nil, target: Shop.release(hour + 1).number,
+                channel: "web", active: nil, target: Shop.release(hour < 26 ? 1 : 2).number,
                 phase: bytes < 100 ? .fetching : .ready, bytesHere: bytes, bytesAll: 100,
                 reason: reason)
             wait = DownloadWait.next(after: wait, status: status, now: hour * 3600)
             return wait?.isOverdue(now: hour * 3600) == true
         }
-        #expect(!isOverdue(hour: 0, bytes: 5) && !isOverdue(hour: 25, bytes: 0, "restarted"))
+        #expect(!isOverdue(hour: 0, bytes: 90) && !isOverdue(hour: 25, bytes: 0, "restarted"))
         #expect(isOverdue(hour: 26, bytes: 5))
         #expect(!isOverdue(hour: 27, bytes: 6) && !isOverdue(hour: 52, bytes: 6))
         #expect(!isOverdue(hour: 60, bytes: 100) && !isOverdue(hour: 61, bytes: 0))

@@ -185,7 +185,9 @@ struct ReportGossip {
         for id in candidates where id != source {
             guard let link = links[id],
                 needs(link, reportOf: report.node, membership: membership, now: now),
-                !link.isMetered || throttles[id, default: ReportThrottle()].admits(report, now: now)
+                !link.isMetered
+                    || throttles[id, default: ReportThrottle()].admits(
+                        report, isToSite: !link.isCentral, now: now)
             else { continue }
             send(bytes, of: report.node, age: 0, to: link, &out)
         }

@@ -9,7 +9,9 @@ struct ReportThrottle {
 
     private var sent: [NodeID: (content: ServerReport.Content, at: Instant)] = [:]
 
-    mutating func admits(_ report: ServerReport, now: Instant) -> Bool {
+    /// - Parameter isToSite: whether the peer is not central, and so ignores the reported issues.
+    mutating func admits(_ report: ServerReport, isToSite: Bool = false, now: Instant) -> Bool {
+        if isToSite { sent[report.node]?.content.issues = report.content.issues }
         if let last = sent[report.node], !last.content.differsUrgently(from: report.content) {
             let isQuiet = last.content.hasSameCounts(as: report.content)
             let interval =

@@ -30,6 +30,8 @@ struct DownloadWaitLog: Sendable {
 
     private static func load(from store: Store) throws -> [String: DownloadWait] {
         guard let note = try store.notes.all(.download).first else { return [:] }
-        return try JSONDecoder().decode([String: DownloadWait].self, from: Data(note.value))
+        return store.attempt("read the wait for content.hours") {
+            try JSONDecoder().decode([String: DownloadWait].self, from: Data(note.value))
+        } ?? [:]
     }
 }
