@@ -75,7 +75,9 @@ import Testing
         var equal = SyncSession.Outcome()
         equal.isInStep = true
         rounds.add(link, now: f.now)
-        rounds.begin(on: link, answering: nil, skipping: [], links: f.links, now: f.now, &f.out)
+        rounds.begin(
+            on: link, answering: nil, skipping: [], comparesCounters: false, links: f.links,
+            now: f.now, &f.out)
         let before = rounds.evaluate(equal, on: link.id)
         rounds.invalidateRound(on: link.id)
         let after = rounds.evaluate(equal, on: link.id)
