@@ -22,6 +22,7 @@ package struct ClientFacts: Sendable {
     /// This many starts enclose the three crashes that make a loop.
     package static let startsNeeded: Int = 4
     private static let crashLoopSeconds: UInt32 = 6 * 3600
+    private static let lifetimeMin: Duration = .seconds(7 * 86_400)
     private static let expiryWarning: Duration = .seconds(30 * 86_400)
 
     /// Describes a server without clients.
@@ -51,7 +52,11 @@ package struct ClientFacts: Sendable {
     private func crashLoop(of server: String, at now: Instant) -> HealthIssue? {
         guard starts.count >= Self.startsNeeded else { return nil }
         let span: UInt32 = starts[starts.count - 1] &- starts[starts.count - 3]
-        guard span <= Self.crashLoopSeconds, now.nanoseconds / 1_000_000_000 < span else {
+        // A gap includes the time that the server was down, so the shorter one limits the wait.
+        let gap: UInt32 = starts[starts.count - 1] &- starts[starts.count - 2]
+        guard span <= Self.crashLoopSeconds, gap <= span,
+            now.nanoseconds / 1_000_000_000 < min(span, 4 * min(gap, span &- gap))
+        else {
             return nil
         }
         return HealthIssue(.restarting, server, with: [.seconds: .count(span)])
@@ -60,7 +65,9 @@ package struct ClientFacts: Sendable {
     /// Only a use within the warning period counts, so a timely rotation raises nothing.
     private func expiry(at server: String, now: Instant) -> HealthIssue? {
         let due = tokens.filter { name, lifetime, remaining in
-            guard let used: Instant = requests.tokens[name] else { return false }
+            guard lifetime >= Self.lifetimeMin, let used: Instant = requests.tokens[name] else {
+                return false
+            }
             return remaining + now.since(used) < min(Self.expiryWarning, lifetime / 3)
         }
         return due.min { $0.remaining < $1.remaining }.map {

@@ -43,10 +43,10 @@ package struct RequestTally: Sendable {
     package init() {}
 
     /// Counts a request with any outcome. Strangers cannot fill the table.
-    package mutating func count(_ flow: Flow, from host: String) {
+    package mutating func count(_ flow: Flow, from host: String, times: Int = 1) {
         let sender: Sender = Sender(flow: flow, host: flow.token == nil ? "" : host)
         guard requests.count < Self.entriesMax || requests[sender] != nil else { return }
-        requests[sender, default: 0] += 1
+        requests[sender, default: 0] += times
     }
 
     /// Notes that a counted request was refused or, without a cause, slow.

@@ -58,7 +58,9 @@ package struct RequestWatch: Sendable {
         guard let last = samples.last else { return true }
         guard samples.count == samplesNeeded else { return false }
         let gaps: [Duration] = zip(samples.dropFirst(), samples).map { $0.time.since($1.time) }
-        return now.since(last.time) > gaps.sorted()[gaps.count / 2] * 4
+        // Until a request succeeds, the pause may be the wait for the next customer.
+        let longest: Duration = last.requests > last.failures.count ? .zero : gaps.max() ?? .zero
+        return now.since(last.time) > max(gaps.sorted()[gaps.count / 2] * 4, longest * 2)
     }
 
     /// Returns an issue for each lasting cause, which names the first client that it affects.
@@ -102,6 +104,6 @@ package struct RequestWatch: Sendable {
         }
         let isLockedOut: Bool = samples[0].failures.token != nil && !canTokensWrite
         let served: Int = hosts.values.count { $0 > samples[0].time }
-        return attempts.values.count { $0.count > 1 } > max(served, isLockedOut ? 0 : 1)
+        return attempts.values.count { $0.count > 1 } > (isLockedOut ? 0 : max(served, 1))
     }
 }

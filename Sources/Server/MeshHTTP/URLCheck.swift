@@ -44,6 +44,12 @@ struct URLCheck: Sendable {
             else { return nil }
             return (own.url(of: listen.bareHost), "loopback")
         }
+        if let shared: String = own.shared, tls != nil {
+            guard (configuration.hosts + [shared]).contains(where: isCertified) else {
+                return (own.url(of: shared), "certificate")
+            }
+            if configuration.urls.isEmpty { return nil }
+        }
         var failures: [Failure] = []
         for url in urls {
             if let cause = try await cause(at: url, listen: listen) {
@@ -69,7 +75,8 @@ struct URLCheck: Sendable {
         let ip: String = host == "localhost" ? listen.bareHost : host
         let isOwn: Bool = try System.enumerateDevices().contains { $0.address?.ipAddress == ip }
         // In a container, a loopback URL names a port of the machine outside.
-        let isForwarded: Bool = Connections.isLoopback(ip) && !own.hosts.isEmpty
+        let isForwarded: Bool =
+            (Connections.isLoopback(ip) && !own.hosts.isEmpty) || configuration.hosts.contains(ip)
         if isOwn, !isForwarded,
             try await !accepts(SocketAddress(ipAddress: ip, port: Int(address.port)))
         {

@@ -12,6 +12,8 @@ package final class Peer: Sendable {
     package let isLoopback: Bool
     private let connection: Connections.ID
     private let hasGreeted = Atomic<Bool>(false)
+    private let replays: Atomic<Int> = Atomic(0)
+    private let replayPeriod: Atomic<Int> = Atomic(-1)
     private let storedNote = Mutex<(any AnyObject & Sendable)?>(nil)
 
     init(_ remote: SocketAddress?, on connection: Connections.ID) {
@@ -26,6 +28,14 @@ package final class Peer: Sendable {
     package var note: (any AnyObject & Sendable)? {
         get { storedNote.withLock { $0 } }
         set { storedNote.withLock { $0 = newValue } }
+    }
+
+    /// Counts a cached response, and hands over the count at the first one of each period.
+    package func countReplay(in period: Int) -> Int? {
+        replays.wrappingAdd(1, ordering: .relaxed)
+        guard replayPeriod.load(ordering: .relaxed) != period else { return nil }
+        replayPeriod.store(period, ordering: .relaxed)
+        return replays.exchange(0, ordering: .relaxed)
     }
 
     /// Whether `greet` has succeeded, which is final.

@@ -69,6 +69,15 @@ private struct ClientBench {
         #expect(bench.run(400) == [])
     }
 
+    @Test func `it also lasts if the cashier repeats each sale`() {
+        var bench = ClientBench()
+        for sale in 1...4 {
+            _ = bench.run(15, [Traffic(failed: 1)])
+            #expect(bench.run(165) == (sale < 2 ? [] : [.requestsRefused]))
+        }
+        #expect(bench.run(5, [Traffic(served: 1)]) == [])
+    }
+
     @Test(arguments: ["unauthorised", "token_revoked"])
     func `strangers count only if there are several and they are the majority`(cause: String) {
         var bench = ClientBench()
@@ -83,7 +92,10 @@ private struct ClientBench {
         var bench = ClientBench()
         bench.facts.canTokensWrite = false
         #expect(bench.run(60, [.stranger(1, "unauthorised")]) == [])
-        #expect(bench.run(30, [.stranger(1, "token_revoked")]) == [.requestsRefused])
+        #expect(
+            bench.run(30, [.stranger(1, "token_revoked"), Traffic(isWrite: false, served: 1)]) == [
+                .requestsRefused
+            ])
     }
 
     @Test func `a flood of strangers displaces no client`() {
@@ -112,9 +124,13 @@ private struct ClientBench {
         bench.facts.starts = [0, 90_000, 90_025, 90_050]
         #expect(bench.run(45) == [.restarting])
         #expect(bench.run(5) == [])
+        bench.facts.starts = [0, 2, 4, 10_000]
+        #expect(bench.issues == [])
     }
 
-    @Test(arguments: [(365, 31, false), (365, 29, true), (9, 4, false), (9, 2, true)])
+    @Test(arguments: [
+        (365, 31, false), (365, 29, true), (9, 4, false), (9, 2, true), (6, 1, false),
+    ])
     func `a token in use is due near the end of its life`(days: Int, left: Int, isDue: Bool) {
         var bench = ClientBench()
         bench.facts.tokens = [("till", .seconds(days * 86_400), .seconds(left * 86_400))]

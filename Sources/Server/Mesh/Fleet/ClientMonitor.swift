@@ -34,6 +34,7 @@ package final class ClientMonitor: Sendable {
     private let store: Store
     private let disk: DiskMonitor
     private let clock: NodeClock
+    private let tallies: Atomic<Int> = Atomic(0)
     private let tally: Mutex<RequestTally> = Mutex(RequestTally())
     private let state: Mutex<ClientFacts> = Mutex(ClientFacts())
 
@@ -54,10 +55,15 @@ package final class ClientMonitor: Sendable {
         store.suspension != nil || disk.watch.isFull || disk.lacksDescriptors
     }
 
-    package func count(_ caller: Caller, at host: String, isWrite: Bool, failure: Failure?) {
+    /// The number of the current tally.
+    package var period: Int { tallies.load(ordering: .relaxed) }
+
+    package func count(
+        _ caller: Caller, at host: String, isWrite: Bool, failure: Failure?, times: Int = 1
+    ) {
         let flow: RequestTally.Flow = caller.flow(isWrite: isWrite)
         tally.withLock { tally in
-            tally.count(flow, from: host)
+            tally.count(flow, from: host, times: times)
             guard let failure else { return }
             let found: (cause: String?, token: String?) =
                 switch caller {
@@ -87,6 +93,7 @@ package final class ClientMonitor: Sendable {
     func run() async {
         while (try? await Task.sleep(for: RequestWatch.interval)) != nil {
             let ended: RequestTally = tally.withLock { exchange(&$0, with: RequestTally()) }
+            tallies.wrappingAdd(1, ordering: .relaxed)
             let isExplained: Bool = isHostFailing
             state.withLock { $0.requests.add(isExplained ? RequestTally() : ended, at: clock.now) }
             if !isExplained { store.attempt("read the expiry of tokens") { try readTokens() } }
@@ -98,7 +105,7 @@ package final class ClientMonitor: Sendable {
         let now: UInt64 = store.milliseconds
         state.withLock { facts in
             facts.canTokensWrite = tokens.contains { token, _ in
-                token.stands(at: now) && token.grants.contains { $0.right != .read }
+                token.stands(at: now) && token.canWrite
             }
             facts.tokens = tokens.filter { $0.token.expires > now }.map { token, issued in
                 let end: Duration = .milliseconds(token.expires)

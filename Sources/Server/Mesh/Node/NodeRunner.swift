@@ -40,11 +40,11 @@ struct NodeRunner: Sendable {
         if let expulsion = RotationExpulsion.find(in: store) {
             logger.log(.revoked, "The server \(expulsion.description)")
         }
+        await parts.content.open()
+        let network: NodeNetwork = try await listen()
         updateStartLog {
             parts.clients.note(starts: try $0.append(UInt32(clamping: store.milliseconds / 1000)))
         }
-        await parts.content.open()
-        let network: NodeNetwork = try await listen()
         await withTaskGroup(of: Void.self) { tasks in
             let loop = parts.group.next()
             tasks.addTask {

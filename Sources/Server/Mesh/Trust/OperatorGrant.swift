@@ -25,6 +25,8 @@ extension AppToken {
     /// Whether an application uses it, rather than a person at the console.
     package var isOfApp: Bool { operatorRight == nil && SessionMark(of: self) == nil }
 
+    var canWrite: Bool { grants.contains { $0.right != .read } }
+
     /// The token's grants, with those that an operator grant implies.
     var effectiveGrants: [AppGrant] {
         operatorRight == nil ? grants : grants + OperatorGrant.implied

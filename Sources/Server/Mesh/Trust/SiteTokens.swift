@@ -15,7 +15,7 @@ struct SiteTokens {
     /// The tokens of this server's own site, cached until one of them changes.
     private final class Cached: Sendable {
         let tokens: [Entry]
-        /// The names of revoked tokens of applications, by their hashes.
+        /// The names of revoked tokens with which applications wrote, by their hashes.
         let revoked: [Digest: String]
         /// When each token was issued, by its key, in milliseconds since 1970.
         let issued: [String: UInt64]
@@ -94,7 +94,7 @@ struct SiteTokens {
                 let isRevoked: Bool =
                     try store.permanent.revokes(token, in: scope)
                     || !snapshot.versions(of: key).isEmpty
-                if isRevoked, token.isOfApp { revoked[token.hash] = token.name }
+                if isRevoked, token.isOfApp, token.canWrite { revoked[token.hash] = token.name }
                 return isRevoked
             }
             return Cached(

@@ -17,7 +17,7 @@ struct ClientObserver: Sendable {
         .revoked, .leaving, .diskFull,
     ]
     private static let interactive: Set<Substring> = ["records", "batch", "query"]
-    private static let bulk: Set<Substring> = ["files", "changes", "statements", "sql"]
+    private static let bulk: Set<Substring> = ["files", "changes", "statements"]
     private static let bulkBytes: Int = 16 << 10
 
     let monitor: ClientMonitor
@@ -25,20 +25,24 @@ struct ClientObserver: Sendable {
     /// Who sent the request if it was not authenticated.
     var rejected: ClientMonitor.Caller = .stranger
 
-    private var caller: ClientMonitor.Caller {
+    /// Nil for a person at the console.
+    private var caller: ClientMonitor.Caller? {
         switch access {
-        case .token(let token): .token(token.name)
+        case .token(let token): token.isOfApp ? .token(token.name) : nil
         case .local, .admin: .local
         case .nobody: rejected
         }
     }
 
     func observeCacheHit(of peer: Peer) {
-        if case .nobody = access { return }
-        monitor.count(caller, at: peer.address ?? "", isWrite: false, failure: nil)
+        guard let count = peer.countReplay(in: monitor.period), access != .nobody, let caller else {
+            return
+        }
+        monitor.count(caller, at: peer.address ?? "", isWrite: false, failure: nil, times: count)
     }
 
     func observe(_ request: Request, _ response: Response, since start: NIODeadline) {
+        guard let caller else { return }
         let isSlow: Bool = (.now() - start).nanoseconds >= ClientMonitor.slowNanoseconds
         let failure: ClientMonitor.Failure? =
             isSlow || response.errorCode != nil ? failure(of: request, response) : nil
@@ -53,13 +57,14 @@ struct ClientObserver: Sendable {
     }
 
     private func failure(of request: Request, _ response: Response) -> ClientMonitor.Failure? {
-        if case .token(let token) = access, !token.isOfApp { return nil }
+        if let code = response.errorCode, Self.ordinary.contains(ErrorCode(rawValue: code)) {
+            return nil
+        }
         let path: [Substring] = request.path.split(separator: "/", maxSplits: 3)
         guard path.count > 1, path.last != "dry-run" else { return nil }
         let isInteractive: Bool = path[0] == "v1" && Self.interactive.contains(path[1])
-        if let code = response.errorCode {
-            guard isInteractive || path[0] == "content" || Self.bulk.contains(path[1]),
-                !Self.ordinary.contains(ErrorCode(rawValue: code))
+        if response.errorCode != nil {
+            guard isInteractive || path[0] == "content" || Self.bulk.contains(path[1])
             else { return nil }
         } else {
             guard isInteractive, !response.hasWaited, request.body.count < Self.bulkBytes,
