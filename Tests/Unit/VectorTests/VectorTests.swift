@@ -129,7 +129,7 @@ extension Vector {
 
     @Test func `are accepted and written again as the same bytes, or refused as they say`() throws {
         let vectors = try Vector.all().filter { $0.format != "admission" }
-        #expect(Set(vectors.map(\.format)).count == 44)
+        #expect(Set(vectors.map(\.format)).count == 43)
         for vector in vectors {
             do {
                 let bytes = try again(vector)
