@@ -5,6 +5,7 @@
 It follows the specifications and shares no code with the servers, so the vectors test both.
 """
 
+from base64 import b32encode
 from hashlib import blake2b
 from pathlib import Path
 from struct import pack
@@ -160,6 +161,16 @@ def read(name: str) -> bytes:
 def mesh_id() -> bytes:
     root = read("root-ok")
     return digest(signing_input("MESH1 root", bytes(32), root[2 : 2 + int.from_bytes(root[:2], "little")]))
+
+
+def write_report_issues() -> None:
+    issue = bytes8(b"not_ready") + bytes8(b"") + bytes16(bytes8(b"seconds") + b"\0" + svarint(60))
+    entry = bytes8(b"_i10") + b"\2" + bytes8(b32encode(issue).lower().rstrip(b"=")) + u64(0)
+    body = read("report-ok")[:-64].replace(b"\2" + bytes8(b"menu"), b"\3" + entry + bytes8(b"menu"))
+    key = SigningKey(digest(bytes([1, 1, 0])))
+    assert bytes(key.verify_key) == body[1:33]
+    signature = key.sign(signing_input("MESH1 report", mesh_id(), body)).signature
+    write("report", "issues", "It has not been ready for 60 s.", body + signature)
 
 
 def write_policy_extensions() -> None:
@@ -335,6 +346,7 @@ def write_offline_unlock() -> None:
 if __name__ == "__main__":
     write_delivered()
     write_fences()
+    write_report_issues()
     write_rights()
     write_record_extensions()
     write_policy_extensions()

@@ -53,15 +53,20 @@ def test_tables_fit_a_terminal_and_pipes_keep_their_columns(centre):
 
 
 def test_the_advice_for_a_dead_server_is_a_replace_command_that_works(mesh, centre):
-    shop = centre.add("b", "york")
+    neighbour = centre.add("a", "york")
+    shop = neighbour.add("b", "york")
     centre.wait_for_healthy_sites(2)
     shop.kill()
-    eventually(lambda: "dark" in centre.attempt("sites").stdout, "the outage")
+    eventually(lambda: "partly" in centre.attempt("sites").stdout, "the outage")
     peers, sites = screen(centre, "peers"), screen(centre, "sites")
-    assert re.search(r"york/b +Unreachable \d+s +~0 +\?", peers) and re.search(r"york +Offline", sites)
+    assert re.search(r"york/b +Unreachable \d+s +~0 +\?", peers) and re.search(r"york +Server down", sites)
     assert width(peers + sites) <= 80
     (advice,) = re.findall(r"meshctl (replace .*)", peers)
     assert advice in sites
+    neighbour.kill()
+    centre.wait_for_output("sites", "dark")
+    offline = screen(centre, "peers") + screen(centre, "sites")
+    assert re.search(r"york +Offline", offline) and "replace" not in offline
     warning = centre.ctl("revoke", "york/b", f"--keys={mesh.keys}", "--dry-run").stdout
     assert "destroys records" in warning and "meshctl replace york/b" in warning
     centre.ctl(*advice.split(), f"--keys={mesh.keys}")
