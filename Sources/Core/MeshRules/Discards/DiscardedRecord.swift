@@ -15,7 +15,7 @@ package struct DiscardedRecord: Sendable {
         var writer: WireWriter = WireWriter()
         writer.scope(scope)
         writer.author(held.dot.author)
-        writer.varint(held.dot.sequence)
+        writer.u64(held.dot.sequence)
         writer.u8(held.merge.rawValue)
         writer.long(held.record.encoded)
         writer.u64(time)

@@ -98,9 +98,6 @@ package struct IncidentService: Sendable {
                 match(kept.held.record.key, at: kept.held.dot)
             }
             guard items.contains(where: { $0.keyHash != 0 && keys[$0] == nil }) else { continue }
-            for one in try DiscardedRecords(store).all(in: scope.namespace) {
-                match(one.held.record.key)
-            }
             let stored: [[UInt8]] = try store.read {
                 try $0.keys(in: scope, from: [], including: true, limit: Self.searchedKeysMax)
             }
