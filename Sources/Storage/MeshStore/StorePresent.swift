@@ -17,6 +17,8 @@ struct ProcessState {
     private(set) var earlier: [Life] = []
     var pulse = Pulse()
     var vmClock: VMClock?
+    /// Whether the hypervisor has reported a restore since the last transaction began.
+    private var isRestored: Bool = false
     var copyID: UInt64 = 0
     var originID: UInt64?
     var wasRolledBack: Bool = false
@@ -57,12 +59,15 @@ struct ProcessState {
     }
 
     mutating func beat(at wall: UInt64) -> Bool {
-        let isRestored: Bool = pulse.observe(machineGeneration: vmClock?.generation)
+        if pulse.observe(machineGeneration: vmClock?.generation) { isRestored = true }
         return pulse.beat(at: wall) || isRestored
     }
 
     mutating func beginTransaction(at wall: UInt64) -> Bool {
-        _ = pulse.observe(machineGeneration: vmClock?.generation)
+        if pulse.observe(machineGeneration: vmClock?.generation) || isRestored {
+            wasRolledBack = true
+        }
+        isRestored = false
         return pulse.beginTransaction(at: wall)
     }
 
