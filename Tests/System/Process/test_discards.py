@@ -72,6 +72,7 @@ def test_the_orders_of_a_revoked_server_are_recovered_or_erased(mesh):
     result = export(centre, "orders", "s1/b")
     assert (result.returncode, len(result.stdout.splitlines())) == (2, 30), result.stderr
     assert "scan: the content of a discarded file is not kept" in result.stderr
+    assert "soup: increment by -30 " in export(centre, "stock", "s1/b").stderr
     assert "keeps no records" in export(centre, "menu", "s1/b").stderr
     assert b.http("GET", "/v1/discarded/orders/b?incident=x").status == 403
 
@@ -80,7 +81,7 @@ def test_the_orders_of_a_revoked_server_are_recovered_or_erased(mesh):
     for server in (centre, b):
         assert find_bytes(server.data, ["dish-00", "order-00"]) == {}
     del orders["order-00"]
-    expected = {"orders": orders, "stock": {"soup": {"value": 70}}, "cards": {"ann": {"name": "Ann", "points": 2}}}
+    expected = {"orders": orders, "cards": {"ann": {"name": "Ann", "points": 2}}}
     for name in expected:
         restore(centre, name, export(centre, name, "s1/b"))
     eventually(lambda: {name: values(b, name) for name in expected} == expected, "the import")

@@ -7,7 +7,7 @@ internal import MeshReplication
 /// Finds this node's records that another node may have superseded without having seen them.
 ///
 /// A version vector names sequence numbers, so it covers both branches of a forked log, and nothing
-/// says which one its writer saw. This changes no record; it only archives the doubtful ones.
+/// says which one its writer saw. The doubtful records are archived, and stay superseded.
 struct ForkLosses {
     private enum Phase { case idle, readingHistory, readingKeys }
 

@@ -93,6 +93,10 @@ package struct DiscardTransfer: Sendable {
         let bytes: [UInt8] = try export.nextChunk()
         let next: String = (["\(index &+ 1)"] + words.dropFirst()).joined(separator: " ")
         fleet.inquiryState.export.withLock { $0 = bytes.isEmpty ? nil : (next, export) }
+        Task { [state = fleet.inquiryState] in
+            try await Task.sleep(for: .seconds(60))
+            state.export.withLock { if $0?.subject == next { $0 = nil } }
+        }
         return Chunk(key: Data(key.publicKey.array), box: Data(cipher.seal(bytes)))
     }
 

@@ -45,10 +45,14 @@ struct DiscardExport: Sendable {
         return Array(buffer.prefix(limit))
     }
 
-    /// An import replaces the whole value, so fields and counters are merged with what is live.
+    /// An import replaces the whole value, so fields are merged with what is live.
     private mutating func render(_ name: KeyName, _ versions: [HeldVersion]) throws {
         var seen: Set<Record> = []
-        let lost: [HeldVersion] = versions.filter { seen.insert($0.record).inserted }
+        let lost: [HeldVersion] = versions.filter {
+            seen.insert($0.record).inserted
+                && store.purging.erasures[name.scope]?.covers($0.record, at: $0.dot) != true
+        }
+        if lost.isEmpty { return }
         let live: [HeldVersion] = try store.read { try $0.versions(of: name) }.map(\.held).filter {
             held in
             held.merge == .counter
@@ -57,6 +61,11 @@ struct DiscardExport: Sendable {
                         $0.record.part == held.record.part
                             || ($0.record.part.isEmpty && $0.record.stamp > held.record.stamp)
                     })
+        }
+        if lost.allSatisfy({ $0.merge == .counter }) {
+            // An imported value would undo the sales since the export.
+            let amount: Int64 = Self.sum(lost + live) - Self.sum(live)
+            return try warn("\(name.scope) \(name.key): increment by \(amount) to restore it")
         }
         let state: KeyState = KeyState(name.key, held: (lost + live).map { ($0, .beginning) })
         if state.listed.isEmpty { try warn("\(name.scope) \(name.key): a deletion was discarded") }
@@ -70,6 +79,10 @@ struct DiscardExport: Sendable {
             view.cursor = nil
             buffer += try MeshJSON.encode(view) + [10]
         }
+    }
+
+    private static func sum(_ cells: [HeldVersion]) -> Int64 {
+        CounterSum(cells.compactMap { held in held.cell.map { (held.dot.author.node, $0) } }).value
     }
 
     private mutating func warn(_ text: String) throws {

@@ -32,7 +32,7 @@ package struct DiscardedRecords {
         try forEachPage { page, stored, records in
             var kept: [DiscardedRecord] = records.filter(isAllowed)
             for index in kept.indices.reversed() {
-                let period: Duration = period(of: kept[index].scope)
+                let period: Duration = period(of: kept[index])
                 guard clock.canMeasure(period) else { continue }
                 if kept[index].time == 0 || kept[index].time > clock.now {
                     kept[index].time = clock.now
@@ -46,9 +46,11 @@ package struct DiscardedRecords {
         }
     }
 
-    private func period(of scope: Scope) -> Duration {
-        let retention: Retention? = store.purging.newestPolicy(of: scope.namespace)?.retention
-        return min(DiscardArchive.period, retention?.period?.duration ?? DiscardArchive.period)
+    private func period(of one: DiscardedRecord) -> Duration {
+        let retention: Retention? = store.purging.newestPolicy(of: one.scope.namespace)?.retention
+        let seconds: UInt32 = min(
+            retention?.period?.seconds ?? .max, one.held.record.lifetime?.seconds ?? .max)
+        return min(DiscardArchive.period, .seconds(seconds))
     }
 
     private func isAllowed(_ one: DiscardedRecord) -> Bool {
