@@ -52,6 +52,10 @@ package struct Assessment: Sendable {
             members[server.standing.site] = []
             notices.append(HealthIssue(.siteVacant, server.name))
         }
+        for server in facts.peers
+        where !server.isMember && facts.incidents[server.standing.site] != nil {
+            members[server.standing.site] = members[server.standing.site] ?? []
+        }
         let bySite = Dictionary(grouping: notices) { String($0.subject.prefix { $0 != "/" }) }
             .merging(sharedIssues) { $0 + $1 }
         let sites = members.map { SiteHealth($0.key, $0.value, notices: bySite[$0.key] ?? []) }

@@ -449,7 +449,7 @@ package struct Membership: Sendable {
         guard other.version >= presence.version, other != presence else { return }
         guard other.isAuthentic(in: identity.mesh) else { return counters.add(.presenceForged) }
         counters.add(.superseded)
-        supersede(other.version, now: now)
+        supersede(other.version.skippingAhead, now: now)
     }
 
     private mutating func supersede(_ version: Presence.Version, now: Instant) {

@@ -36,7 +36,7 @@ package struct EngineDriver {
         let effects: [Effect] = engine.step(input, at: scheduler.now)
         var rest: ArraySlice<Effect> = effects[...]
         while let effect = rest.popFirst() { perform(effect, followedBy: &rest, on: host) }
-        if case .duplicateBeaconReceived = input { incidents.noteClone() }
+        if case .duplicateBeaconReceived = input { incidents.noteDuplicateBeacon() }
         if case .tick = input, let pass = incidents.nextPass(of: engine, now: scheduler.now) {
             scheduler.runStoreWork(mayBlock: true, pass)
         }

@@ -13,6 +13,7 @@ internal import Synchronization
 final class IncidentPublisher: Sendable {
     private struct State {
         var clones: CloneWatch = CloneWatch()
+        var duplicateBeacons: UInt64 = 0
         var nextPass: Instant?
         var isRunning: Bool = false
         var negativeSince: [KeyName: Instant] = [:]
@@ -32,15 +33,18 @@ final class IncidentPublisher: Sendable {
         log = IncidentLog(store)
     }
 
-    func noteClone() {
+    func noteDuplicateBeacon() { state.withLock { $0.duplicateBeacons += 1 } }
+
+    private func noteClone() {
         let incident: Incident = Incident(cloneOf: store.author.node, at: store.milliseconds)
         log.changeFindings { $0.add(incident) }
     }
 
     /// Returns the next blocking step, if there is anything to publish.
     func nextPass(of engine: Engine, now: Instant) -> (@Sendable () -> Void)? {
-        let count: UInt64 = engine.membership.counters[.superseded]
-        if state.withLock({ $0.clones.seesClone(superseded: count, now: now) }) { noteClone() }
+        let count: UInt64 =
+            engine.membership.counters[.superseded] &+ state.withLock { $0.duplicateBeacons }
+        if state.withLock({ $0.clones.seesClone(sightings: count, now: now) }) { noteClone() }
         let findings: Findings = log.findings
         guard !findings.incidents.isEmpty || !findings.counters.isEmpty, !engine.isRevoked,
             store.writeRefusal == nil, !store.statistics.isDiskFull.load(ordering: .relaxed)

@@ -23,6 +23,14 @@ import Testing
         #expect(all.count == 4000 && all.isCountComplete && all.items.count == 50)
     }
 
+    @Test func `lists every scope`() throws {
+        var incident = try found(1...200)
+        let stock = Scope("stock@site/s1")!
+        incident.add(try RecordKey("soup"), in: stock, at: incident.items[0].dot)
+        let all = try #require(Incident.merged([found(300...400, at: 2), incident]))
+        #expect(all.items.count == 50 && all.items.contains { $0.scope == stock })
+    }
+
     @Test func `is reopened by new damage only`() throws {
         var stored = try found(1...100)
         stored.acknowledgedAt = 2
@@ -57,7 +65,7 @@ import Testing
         var watch = CloneWatch()
         let verdicts: [Bool] = (1...10).map { turn in
             let now = Instant(nanoseconds: 0).advanced(by: .seconds(turn * seconds))
-            return watch.seesClone(superseded: UInt64(turn), now: now)
+            return watch.seesClone(sightings: UInt64(turn), now: now)
         }
         #expect(verdicts.firstIndex(of: true) == (isClone ? 5 : nil))
     }

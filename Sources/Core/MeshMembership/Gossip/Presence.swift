@@ -35,6 +35,13 @@ package struct Presence: Hashable, Sendable {
                 incarnation: incarnation, counter: counter == .max ? .max : counter + 1)
         }
 
+        /// Without this gap, two clones that lose their links in turn sign identical presences, and
+        /// neither notices the other.
+        var skippingAhead: Version {
+            // Bounded: the sum is at most the largest counter.
+            Version(incarnation: incarnation, counter: min(counter, .max - 64) + 64)
+        }
+
         /// Earlier is less.
         package static func < (lhs: Version, rhs: Version) -> Bool {
             lhs.incarnation != rhs.incarnation

@@ -2,7 +2,7 @@
 
 package import MeshCore
 
-/// Recognises a clone that no beacon reveals: the two keep superseding each other's presence.
+/// Recognises a clone by its beacons, or because the two keep superseding each other's presence.
 ///
 /// A server that restarts with a slow clock supersedes its predecessor too, but only a few times.
 package struct CloneWatch: Sendable {
@@ -14,10 +14,10 @@ package struct CloneWatch: Sendable {
 
     package init() {}
 
-    /// - Parameter superseded: How often this process has superseded a presence under its own key.
-    package mutating func seesClone(superseded: UInt64, now: Instant) -> Bool {
-        guard superseded > total else { return false }
-        total = superseded
+    /// - Parameter sightings: The total of other processes' beacons and presences under this key.
+    package mutating func seesClone(sightings: UInt64, now: Instant) -> Bool {
+        guard sightings > total else { return false }
+        total = sightings
         recent = recent.filter { now.since($0) < Self.window }.suffix(Self.threshold - 1) + [now]
         return recent.count == Self.threshold
     }

@@ -10,6 +10,7 @@ struct DamageDetector {
 
     let node: NodeID
     let missing: MissingRecords
+    let wall: UInt64
 
     static func addNeeds(ofOwn records: [[Record]], in scope: Scope, to needs: inout Needs) {
         needs.marks.insert(refillMark)
@@ -57,8 +58,10 @@ struct DamageDetector {
         if header.scope.isOfMesh || missing.mayAffect(header.scope) { return }
         // A peer that was offline during a deliberate restore returns its records late.
         let mark: String = String(decoding: work.mark(Self.refillMark) ?? [], as: UTF8.self)
+        // A time in the future comes from a clock that has been corrected since.
+        let refilled: UInt64 = UInt64(mark).flatMap { $0 <= wall ? $0 : nil } ?? 0
         for (sequence, record) in zip(commit.commit.sequences, commit.records)
-        where record.stamp.milliseconds > UInt64(mark) ?? 0 {
+        where record.stamp.milliseconds > refilled {
             let dot: Dot = Dot(author: header.author, sequence: sequence)
             work.report(.rollback, record.key, in: header.scope, at: dot)
             checkNumber(of: record, in: header.scope, at: dot, &work)

@@ -95,6 +95,11 @@ package struct Incident: Hashable, Sendable {
                 && ($0.keyHash == item.keyHash || min($0.keyHash, item.keyHash) == 0)
         }
         if let known, item.keyHash != 0 { items[known] = item }
+        if items.count == Self.itemsMax, !items.contains(where: { $0.scope == item.scope }),
+            let spare = items.lastIndex(where: { one in items.count { $0.scope == one.scope } > 1 })
+        {
+            items.remove(at: spare)
+        }
         if known == nil, items.count < Self.itemsMax { items.append(item) }
     }
 

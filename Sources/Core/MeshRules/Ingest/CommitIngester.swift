@@ -23,7 +23,7 @@ struct CommitIngester {
         validator = CommitValidator(context, wallMilliseconds: input.wall)
         evidence = ForkEvidence(mesh: context.mesh)
         forks = ForkResolver(node: context.node, mesh: context.mesh)
-        damage = DamageDetector(node: context.node, missing: input.missing)
+        damage = DamageDetector(node: context.node, missing: input.missing, wall: input.wall)
         merger = CommitMerger(context, input: input)
         gaps = GapTracker(input.historyGaps, isNewOrRestored: input.isNewOrRestored)
     }
