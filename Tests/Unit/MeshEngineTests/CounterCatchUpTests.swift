@@ -48,16 +48,20 @@ import Testing
         #expect(confirmations() == [[stock]])
     }
 
-    @Test mutating func `needs no equality after a round whose streams were stored`() throws {
+    @Test mutating func `needs no equality after two rounds whose streams were stored`() throws {
         let centre: Certificate = mesh.identity("c", site: "hq", central: true).certificate
         let (id, _) = bench.link(centre, dialled: false)
-        try compare(on: id, equal: [])
         var gap = IngestOutcome()
         gap.hasGap = true
-        _ = bench.judge(id, try mesh.message(centre, in: cards), gap)
-        _ = bench.judge(id, try mesh.message(centre, in: stock), IngestOutcome())
-        #expect(confirmations() == [])
-        _ = bench.give(.message(id, LinkMessage.syncEnd.encoded))
+        for isStreaming in [false, false, true, true] {
+            try compare(on: id, equal: [])
+            if isStreaming {
+                _ = bench.judge(id, try mesh.message(centre, in: cards), gap)
+                _ = bench.judge(id, try mesh.message(centre, in: stock), IngestOutcome())
+            }
+            #expect(confirmations() == [])
+            _ = bench.give(.message(id, LinkMessage.syncEnd.encoded))
+        }
         #expect(confirmations() == [[stock]])
     }
 }

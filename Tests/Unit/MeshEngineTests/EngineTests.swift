@@ -168,6 +168,7 @@ import Testing
         limits.bytesInFlight = 100_000
         var bench = Bench(own, limits: limits)
         let (id, _) = bench.link(peer, dialled: false)
+        bench.finish(try bench.beginRound(on: id), on: id, peerLacks: 0)
         let big = try mesh.message(own, bytes: 60_000)
         var sent = 0
         for _ in 0..<10 { sent += bench.give(.committed([big])).sent.count }

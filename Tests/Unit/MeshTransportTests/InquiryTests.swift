@@ -17,9 +17,9 @@ import Testing
         defer { store.close() }
         let inquiries = Inquiries(store: store)
         try await inquiries.send(Inquiry(number: 1, topic, subject: "b"), to: centre.certificate)
-        store.correctClock(by: 299_000)
+        store.correctClock(by: -299_000)
         #expect(try inquiries.pending().count == 1)
-        store.correctClock(by: 301_000)
+        store.correctClock(by: -301_000)
         #expect(try inquiries.pending().isEmpty == (topic == .releaseRights))
     }
 }

@@ -54,7 +54,7 @@ struct RightsCommand: AsyncParsableCommand {
         private func explain(_ view: SiteRightsView) {
             if let server = view.catchingUp {
                 Console.complain(
-                    "\(server) may lack sales, and sells with a floor only once it has caught up with its peers; if one stays unreachable, run there: meshctl rights resume"
+                    "\(server) may lack sales, and sells with a floor only once it has caught up with its peers; release a dead neighbour, or if another peer stays unreachable (see: meshctl peers), run there: meshctl rights resume"
                 )
             }
             for server in view.servers {

@@ -17,6 +17,7 @@ struct CounterCatchUp {
     private static let urgentPeriod: Duration = .seconds(60)
 
     private var predecessors: Set<NodeID> = []
+    private var nextPass: Instant = Instant(nanoseconds: 0)
     private var firstRoundEnds: [LinkID: Instant] = [:]
     private var notifiedAt: [LinkID: Instant] = [:]
     /// The neighbours that are catching up, with the scopes that were reported to each.
@@ -79,6 +80,9 @@ struct CounterCatchUp {
         }
         guard directory.mayLackSales || isRelaying else { return }
         replicator.evidence.isWanted = true
+        // A pass visits every link, and a centre has hundreds.
+        guard nextPass <= now else { return }
+        nextPass = now.advanced(by: .milliseconds(5 * routes.links.count))
         let results: [NodeID: CounterComparison] = replicator.evidence.results
         for link in routes.links.sorted(where: { directory.mayLackSales || $0.isCentral }) {
             if directory.mayLackSales { notify(link, now: now, &out) }

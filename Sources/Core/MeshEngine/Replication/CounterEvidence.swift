@@ -5,16 +5,20 @@ internal import MeshReplication
 
 /// Learns from anti-entropy in which counter scopes this server has all that a peer had.
 ///
-/// Equal digests show that. A peer that keeps writing or cannot store is never equal, so a round
-/// also counts once everything that the peer streamed in it is stored.
+/// Equal digests show that. A peer that keeps writing or cannot store is never equal, so two
+/// rounds in a row also count, once their streams are stored. One could hide a failed read.
 struct CounterEvidence {
     private struct Round {
         let node: NodeID
+        let isCentral: Bool
+        /// The scopes for which the previous round counted.
+        let earlier: Set<Scope>
         var incomplete: Set<Scope>
         var streamed: Set<Scope> = []
         var received: Set<LogName> = []
-        var sentCount: Int = 0
+        var sent: [Scope] = []
         var hasEnded: Bool = false
+        var stored: Set<Scope>?
     }
 
     /// A round that moves more logs may have reached a size limit, and left some for the next.
@@ -30,15 +34,18 @@ struct CounterEvidence {
         rounds = rounds.filter { !isOutdated($0.value.node) }
     }
 
-    mutating func begin(on id: LinkID, with node: NodeID, skipping logs: Set<LogName>) {
-        if isWanted { rounds[id] = Round(node: node, incomplete: Set(logs.map(\.scope))) }
+    mutating func begin(on link: Link, skipping logs: Set<LogName>) {
+        guard isWanted else { return }
+        rounds[link.id] = Round(
+            node: link.node, isCentral: link.isCentral, earlier: rounds[link.id]?.stored ?? [],
+            incomplete: Set(logs.map(\.scope)))
     }
 
     mutating func abandon(_ id: LinkID) { rounds[id] = nil }
 
     mutating func compared(_ result: ComparisonResult, on id: LinkID) {
         guard case .outcome(let outcome) = result else { return abandon(id) }
-        rounds[id]?.sentCount += outcome.streams.count
+        rounds[id]?.sent += outcome.streams.prefix(Self.logsMax).compactMap(\.scope)
         guard let node = rounds[id]?.node, var comparison = outcome.counters else { return }
         rounds[id]?.streamed = comparison.streamed
         comparison.complete.formUnion(results[node]?.complete ?? [])
@@ -60,8 +67,13 @@ struct CounterEvidence {
 
     /// Call this whenever the store has processed all that the peer has sent.
     mutating func drained(_ id: LinkID) {
-        guard let round = rounds[id], round.hasEnded, round.sentCount < Self.logsMax else { return }
-        results[round.node]?.complete.formUnion(round.streamed.subtracting(round.incomplete))
-        rounds[id] = nil
+        guard let round = rounds[id], round.hasEnded, round.stored == nil,
+            round.sent.count < Self.logsMax
+        else { return }
+        var stored: Set<Scope> = round.streamed.subtracting(round.incomplete)
+        // A centre that differs and streams nothing may have lost its database connection.
+        if round.isCentral { stored.formIntersection(round.received.map(\.scope) + round.sent) }
+        rounds[id]?.stored = stored
+        results[round.node]?.complete.formUnion(stored.intersection(round.earlier))
     }
 }

@@ -264,7 +264,7 @@ struct Replicator {
     ) {
         let skipped: Set<LogName> = receiver.waits.held(now: now).union(storeBackOff.logs)
         progress.beginRound(with: link.node)
-        evidence.begin(on: link.id, with: link.node, skipping: skipped)
+        evidence.begin(on: link, skipping: skipped)
         antiEntropy.begin(
             on: link, answering: turn, skipping: skipped, comparesCounters: evidence.isWanted,
             links: links, now: now, &out)

@@ -126,7 +126,9 @@ package struct RightsDirectory: Sendable {
     }
 
     package var isCatchingUp: Bool { confirmedScopes != nil }
-    package var isAwaitingLastSales: Bool { inherited?.isSuperset(of: predecessors) == false }
+    /// The predecessors whose last sales may be missing.
+    package var awaited: Set<NodeID> { inherited.map(predecessors.subtracting) ?? [] }
+    package var isAwaitingLastSales: Bool { !awaited.isEmpty }
     package var mayLackSales: Bool { isCatchingUp || isAwaitingLastSales }
     package var isNewcomer: Bool { isFirstStart && predecessors.isEmpty }
 
@@ -171,8 +173,9 @@ package struct RightsDirectory: Sendable {
             partition = partitions?.share(of: owner).owner
             succession.chargesDebts = true
         }
-        for name in concerned where name != site || !isAwaitingLastSales {
+        for name in concerned {
             for server in servers(of: name) where server.state == .former {
+                if awaited.contains(server.node) { continue }
                 // A split leaves the old partition without servers.
                 let fallback: String? = server.isCentral ? partition : nil
                 succession.successors[server.name] = oldest(of: name) ?? fallback.flatMap(oldest)

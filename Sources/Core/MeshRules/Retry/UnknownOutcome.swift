@@ -23,7 +23,7 @@ extension UnknownOutcome: CustomStringConvertible {
                 "another server has applied this request, and only part of it has arrived here"
             case .catchingUp: "this server is catching up, and may not know the counter's value"
             case .rightsUnconfirmed:
-                "this server is catching up, and sells with a floor only once its peers have confirmed its counters; if one stays unreachable, run here: meshctl rights resume"
+                "this server is catching up, and sells with a floor only once its peers have confirmed its counters; use 'meshctl rights release' for a dead neighbour, or else run here: meshctl rights resume"
             case .attemptWaiting: "another attempt of this request is waiting at this server"
             case .notFenced:
                 "this server would refuse the request, but not every server of the site has ruled out an earlier attempt (run: meshctl peers)"

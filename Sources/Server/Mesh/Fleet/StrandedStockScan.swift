@@ -29,7 +29,7 @@ struct StrandedStockScan: Sendable {
             if directory.isSuspended || scopes.contains(where: directory.isCatchingUp) {
                 current[own] = own
             }
-            for node in directory.predecessors {
+            for node in directory.awaited {
                 current[CounterCell.Transfer.name(of: node)] = own
             }
         }
