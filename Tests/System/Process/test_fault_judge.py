@@ -91,6 +91,7 @@ RED_VIEWS_OF_A = [
     why(CENTRE, A, "behind"),
     content(CENTRE, A, phase="fetching"),
     metrics(A, 'mesh_trouble{code="unsent"} 1'),
+    metrics(A, 'mesh_issues{code="url_failing"} 1'),
     site_metrics(alive=1),
     site_metrics(trouble=1),
     Answer("check", A, 1, "WARNING"),
@@ -286,12 +287,12 @@ class TillTests(unittest.TestCase):
             (fault(Harm.AILING, A, outage=Outage.TARGET), [B, OTHER]),
             (fault(Harm.ISOLATED, A, outage=Outage.SITE), [OTHER]),
         ]:
-            for code in ("url_failing", "requests_refused", "requests_slow"):
+            for code in ("requests_refused", "requests_slow"):
                 answer = status(CENTRE, *(issue(code, name) for name in (A, B, OTHER)))
                 self.assertEqual([finding.subject for finding in false_accusations([answer], truth)], innocent)
 
     def test_a_warning_needs_its_own_fault(self):
-        for code in ("restarting", "token_expiring", "settings_invalid", "incident"):
+        for code in ("restarting", "token_expiring", "settings_invalid", "incident", "url_failing"):
             answer = status(A, issue(code, A))
             self.assertEqual(verdict(fault(Harm.BROKEN, A), answer), [(RED, A)])
             self.assertEqual(verdict(fault(Harm.BROKEN, A, codes={code}), answer), [])
@@ -305,6 +306,7 @@ class SiteTests(unittest.TestCase):
         self.assertEqual(verdict(truth, sites(CENTRE, "s1", "well")), [(GREEN, A), (GREEN, B)])
         self.assertEqual(verdict(truth, peers(A, B, state="away"), peers(A, CENTRE)), [])
         self.assertEqual(verdict(truth, peers(CENTRE, B, state="away")), [(RED, B)])
+        self.assertEqual(verdict(truth, status(A)), [(GREEN, B)])
         self.assertTrue(truth.must_get_releases(A))
 
     def test_a_damaged_site_is_unwell_even_after_its_server_has_gone(self):
@@ -316,6 +318,8 @@ class SiteTests(unittest.TestCase):
     def test_damage_concerns_neither_other_sites_nor_the_health_of_a_server(self):
         answers = [peers(CENTRE, A), status(CENTRE, issue("incident", A)), Answer("check --fleet", OTHER, 0, "OK")]
         self.assertEqual(verdict(self.DAMAGED, *answers) + contradictions(answers, self.DAMAGED), [])
+        for name in (A, B):
+            self.assertEqual(verdict(self.DAMAGED, status(CENTRE, issue("behind", name))), [(RED, name)])
         for name in (B, OTHER):
             self.assertEqual(verdict(self.DAMAGED, status(CENTRE, issue("incident", name))), [(RED, name)])
 

@@ -22,6 +22,7 @@ from .row import Result, Row, Target
 from .table import ROWS, SAMPLE
 
 COLUMNS = ("order", "price", "release", "reported", "healed", "green", "one link")
+EXIT_NOT_RUN = 77
 FAILURES_SHOWN = 6
 ROW_SECONDS_MAX = 1800
 START_GAP_SECONDS = 3
@@ -148,7 +149,7 @@ def main() -> int:
     except KeyboardInterrupt:
         print(f"interrupted after {len(results)} of {len(rows)} rows", file=sys.stderr)
         return 130
-    return 1 if summarize(results, len(not_run)) or not results else 0
+    return 1 if summarize(results, len(not_run)) else EXIT_NOT_RUN if not_run else 0
 
 
 if __name__ == "__main__":

@@ -42,9 +42,11 @@ def held(it: Scene) -> Iterator[Proof]:
 
     def is_waiting(host: Host) -> bool:
         response = host.fetch("/v1/content")
-        return response is not None and b"content.hours" in response.body
+        return response is not None and "content.hours" in response.json()["channels"][0]["own"].get("reason", "")
 
-    assert it.bed.wait(lambda: all(map(is_waiting, it.bed.hosts)), 60), "the release did not wait for content.hours"
+    if not it.bed.wait(lambda: all(map(is_waiting, it.targets)), 60):
+        it.bed.failures.append("a server did not say that the release waits for content.hours")
+    it.bed.idle(10)
     skip_days(it.bed, 3)
     yield lambda: all(it.checker.served_release(host) == served for host in it.targets)
     for host in it.targets:

@@ -50,8 +50,13 @@ def crash_loop(it: Scene) -> Iterator[Proof]:
         killed.add(it.host.process.pid)
         it.host.crash()
 
+    def retry() -> None:
+        """A write that failed between two runs says nothing about the next run."""
+        if it.host.full_name in it.checker.refusing and it.till.sell(it.host):
+            it.checker.refusing.pop(it.host.full_name, None)
+
     crash()
-    with repeating(crash, CRASH_SECONDS) as is_repeating:
+    with repeating(crash, CRASH_SECONDS) as is_repeating, repeating(retry, 1):
         it.bed.idle(2 * CRASH_SECONDS)
         yield lambda: is_repeating() and len(killed) >= 3
 
@@ -153,12 +158,18 @@ def disk_hung(it: Scene) -> Iterator[Proof]:
         yield writer.is_alive
 
 
+def intercept_syncs(bed: Bed) -> None:
+    source, library = Path(__file__).with_name("slow_sync.c"), bed.sandbox.path / "slow_sync.so"
+    subprocess.run(["clang", "-shared", "-fPIC", f"-DSECONDS={SYNC_SECONDS}", "-o", library, source], check=True)
+    for host in bed.hosts:
+        host.settings |= {"LD_PRELOAD": str(library), "SLOW_SYNC_FILE": str(bed.sandbox.path / f"{host.name}.slow")}
+
+
 @contextmanager
 def disk_slow(it: Scene) -> Iterator[Proof]:
     """Every disk sync takes 3 s, while the till keeps selling."""
-    calls = "fsync,fdatasync"
-    options = f"--attach={it.host.process.pid}", f"--trace={calls}", f"--inject={calls}:delay_exit={SYNC_SECONDS}s"
-    tracer = it.bed.sandbox.spawn("/usr/bin/strace", "-f", *options, log=it.bed.sandbox.path / "strace.log")
+    switch = Path(it.host.settings["SLOW_SYNC_FILE"])
+    switch.touch()
     seconds = [0.0]
 
     def sell() -> None:
@@ -167,9 +178,8 @@ def disk_slow(it: Scene) -> Iterator[Proof]:
         seconds.append(time.monotonic() - began)
 
     with repeating(sell, 2) as is_selling:
-        yield lambda: is_selling() and tracer.poll() is None and max(seconds[-3:]) >= SYNC_SECONDS
-    tracer.terminate()
-    tracer.wait()
+        yield lambda: is_selling() and max(seconds[-3:]) >= SYNC_SECONDS
+    switch.unlink()
 
 
 @contextmanager

@@ -1,24 +1,33 @@
 # SPDX-License-Identifier: Apache-2.0
 """Faults that damage data. Each must leave an incident, which stays until the operator acknowledges it."""
 
+import shutil
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from pathlib import Path
 
 from chaos.network import ROUTER
 
 from .bed import Bed
 from .host import Host, firewall
-from .member_faults import copy_data, own_id, revoke_server
+from .member_faults import await_refill, own_id, revoke_server
 from .network_faults import wan_cut
 from .row import Proof, Scene
 from .till_faults import SOUP, STOCK, has_stock, load_stock
 
 
-def _acknowledge(it: Scene) -> None:
-    result = it.bed.centre.ctl("incidents", "ack", "--all", check=False)
-    assert "acknowledged" in result.stdout, f"the centre had no open incident: {result.stdout}{result.stderr}"
+def _acknowledge(it: Scene, kind: str, *possible: str) -> None:
+    """The centre must have an incident of this kind, and no others than the possible ones."""
+    incidents = it.bed.centre.admin("GET", "/v1/incidents").json().get("incidents", [])
+    kinds = {incident["kind"] for incident in incidents if not incident.get("acknowledged")}
+    assert {kind} <= kinds <= {kind, *possible}, f"the centre's open incidents are {sorted(kinds)}"
+    it.bed.centre.ctl("incidents", "ack", "--all")
+
+
+def _copy_data(source: Path, target: Path) -> None:
+    shutil.copytree(source, target, symlinks=True, ignore=shutil.ignore_patterns("*.sock"))
 
 
 def one_server(bed: Bed) -> None:
@@ -31,14 +40,14 @@ def one_server(bed: Bed) -> None:
 def _run_copy(it: Scene, copy: Host) -> Iterator[Proof]:
     copy.settings = it.host.settings
     it.host.stop()
-    copy_data(it.host.data, copy.data)
+    _copy_data(it.host.data, copy.data)
     it.host.start()
     copy.start()
     yield lambda: own_id(copy) == own_id(it.host)
     copy.stop()
     # An ordinary issue ends within this time, but an incident must not.
     it.bed.idle(15)
-    _acknowledge(it)
+    _acknowledge(it, "clone", "rollback", "fork")
 
 
 @contextmanager
@@ -67,7 +76,7 @@ def discarded(it: Scene) -> Iterator[Proof]:
         assert survivor.status_of(orders[-1]) == 200, "the neighbour never had the orders"
         revoke_server(it)
     yield lambda: all(survivor.status_of(order) == 404 for order in orders)
-    _acknowledge(it)
+    _acknowledge(it, "discarded")
 
 
 @contextmanager
@@ -96,4 +105,22 @@ def rolled_back(it: Scene) -> Iterator[Proof]:
         it.host.start()
         after = sell_out("tuesday")
     yield lambda: before == after and has_stock(it.bed.centre, -STOCK)
-    _acknowledge(it)
+    _acknowledge(it, "rollback", "floor_breached", "number_repeated")
+
+
+@contextmanager
+def restored(it: Scene) -> Iterator[Proof]:
+    """The server goes on from an older copy of its data directory."""
+    image = it.bed.sandbox.path / "image"
+    it.host.stop()
+    _copy_data(it.host.data, image)
+    it.host.start()
+    later = it.checker.send(release=False).deliveries
+    has_later_writes = it.bed.wait(lambda: later and all(delivery.arrived for delivery in later), 60)
+    it.host.stop(signal.SIGKILL)
+    shutil.rmtree(it.host.data)
+    _copy_data(image, it.host.data)
+    it.host.start()
+    await_refill(it)
+    yield lambda: has_later_writes
+    _acknowledge(it, "rollback")

@@ -11,10 +11,10 @@ from .claims import EVERYONE, Answer, Aspect, Claim, claims_of, site_of
 CENTRE = "hq/centre"
 ACCUSATION = re.compile(
     r"disk_|clock_|certificate_|content_failed|locked|damaged|database_|replaced|revoked|copied|forked"
-    r"|no_descriptors|notes_corrupt|version_incompatible|restarting|token_expiring|settings_invalid|incident"
+    r"|no_descriptors|notes_corrupt|version_incompatible|restarting|token_expiring|settings_invalid|incident|url_failing"
 )
 """Issue codes that place a fault in the server itself. The others can be the effect of a fault elsewhere."""
-SYMPTOMS = ("url_failing", "requests_refused", "requests_slow")
+SYMPTOMS = ("requests_refused", "requests_slow")
 """Issue codes that are true only of a server whose fault can affect the till."""
 
 
@@ -36,7 +36,7 @@ class Harm(Enum):
     ISOLATED = auto()
     """No packet passes between the targets and the other servers."""
     SPLIT = auto()
-    """No packet passes between the targets. All data must flow, and no view may call a target well."""
+    """No packet passes between the targets. All data must flow, and no other server may call a target well."""
     DAMAGED = auto()
     """Data was lost. All data must flow, and no view may call the target's site well. Its servers may be well."""
 
@@ -196,8 +196,11 @@ def _why_unwell(server: str, aspect: Aspect, observer: str, truth: Truth) -> str
         return None
     if server in truth.lost_sales:
         return f"it refuses the till ({truth.lost_sales[server]})"
-    if truth.has(server, Harm.AILING, Harm.OUTDATED, Harm.BROKEN, Harm.SPLIT):
+    if truth.has(server, Harm.AILING, Harm.OUTDATED, Harm.BROKEN):
         return "it has the fault"
+    # To the server itself, a split looks like a dead neighbour.
+    if truth.has(server, Harm.SPLIT) and server != observer:
+        return "its shop is split"
     if truth.are_severed(server, observer) or truth.are_severed(server, CENTRE):
         return "it is cut off"
     return refusal or truth.stuck.get(server)
@@ -229,6 +232,9 @@ def _why_false_red(claim: Claim, truth: Truth) -> str | None:
     if claim.aspect is Aspect.READINESS:
         is_excused = observer in truth.refusing or truth.has(observer, Harm.AILING, Harm.SLOWED, Harm.BROKEN)
         return None if is_excused else "it takes writes"
+    is_summary = not claim.code and claim.subject not in truth.members
+    if (is_summary or claim.code == "incident") and any(map(truth.is_damaged, subjects)):
+        return None
     if claim.code == "away" and all(_are_in_contact(server, observer, truth) for server in subjects):
         return "it is running and reachable"
     if all(_is_healthy(server, observer, truth) for server in subjects):
@@ -244,9 +250,9 @@ def _are_in_contact(server: str, observer: str, truth: Truth) -> bool:
 
 def _is_healthy(server: str, observer: str, truth: Truth) -> bool:
     """Whether the server has no fault, its data flows, and the observer is in a position to know that."""
-    if server in truth.lost_sales or truth.is_damaged(server):
+    if server in truth.lost_sales:
         return False
-    if truth.harm is Harm.NONE:
+    if truth.harm in (Harm.NONE, Harm.DAMAGED):
         return server not in truth.stuck and server not in truth.refusing
     if server in truth.targets or server in truth.stuck or server in truth.refusing or not truth.has_path(server):
         return False

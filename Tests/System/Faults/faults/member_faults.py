@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Servers that are locked, replaced, revoked, restored or copied."""
+"""Servers that are locked, replaced or revoked."""
 
 import shutil
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import Any
 
 from .bed import Bed
@@ -21,11 +20,7 @@ def _peers(host: Host) -> list[Any]:
     return list(host.admin("GET", "/v1/peers").json()["peers"])
 
 
-def copy_data(source: Path, target: Path) -> None:
-    shutil.copytree(source, target, symlinks=True, ignore=shutil.ignore_patterns("*.sock"))
-
-
-def _await_refill(it: Scene) -> None:
+def await_refill(it: Scene) -> None:
     def is_filled() -> bool:
         has_records = it.host.status_of("/v1/records/prices/item-1") == it.host.status_of("/readyz") == 200
         return has_records and it.checker.served_release(it.host) == it.checker.newest_release
@@ -60,7 +55,7 @@ def replace_server(it: Scene) -> None:
     it.bed.others(it.host)[0].ctl("replace", it.host.full_name, *options)
     it.host.ctl("join", ticket, f"--data={it.host.data}")
     it.host.start()
-    _await_refill(it)
+    await_refill(it)
 
 
 @contextmanager
@@ -86,20 +81,3 @@ def revoked(it: Scene) -> Iterator[Proof]:
     old = own_id(it.host)
     revoke_server(it)
     yield lambda: any(peer["id"] == old and peer["state"] == "revoked" for peer in _peers(it.bed.centre))
-
-
-@contextmanager
-def restored(it: Scene) -> Iterator[Proof]:
-    """The server goes on from an older image of its disk."""
-    image = it.bed.sandbox.path / "image"
-    it.host.stop()
-    copy_data(it.host.data, image)
-    it.host.start()
-    later = it.checker.send(release=False).deliveries
-    has_later_writes = it.bed.wait(lambda: later and all(delivery.arrived for delivery in later), 60)
-    it.host.stop(signal.SIGKILL)
-    shutil.rmtree(it.host.data)
-    copy_data(image, it.host.data)
-    it.host.start()
-    _await_refill(it)
-    yield lambda: has_later_writes

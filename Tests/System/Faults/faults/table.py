@@ -53,7 +53,9 @@ ROWS: list[Row] = [
     *Row("crash-loop", Harm.BROKEN, host.crash_loop, "restart", headline="^restarting", silences=True)
     .shown_as("restarting")
     .at(NEIGHBOUR),
-    *Row("disk-slow", Harm.BROKEN, host.disk_slow, "disk", headline="disk").shown_as("disk_stalled").at(NEIGHBOUR),
+    *Row("disk-slow", Harm.BROKEN, host.disk_slow, "disk", host.intercept_syncs, headline="disk")
+    .shown_as("disk_stalled")
+    .at(NEIGHBOUR),
     *Row("held", Harm.OUTDATED, content.held, "kiosk", host.fake_clocks, headline="content.hours").at(SITE),
     *Row("split", Harm.SPLIT, network.split, headline="s1/a.*s1/b|s1/b.*s1/a").at(SITE),
     *Row(
@@ -64,7 +66,9 @@ ROWS: list[Row] = [
         headline="^(away|suspect)",
         silences=True,
     ).at(SITE),
-    *Row("loopback", Harm.AILING, till.loopback, "loopback", headline="loopback", outage=Outage.TARGET).at(NEIGHBOUR),
+    *Row("loopback", Harm.AILING, till.loopback, "loopback", headline="loopback", outage=Outage.TARGET)
+    .shown_as("url_failing")
+    .at(NEIGHBOUR),
     *Row(
         "wrong-address",
         Harm.AILING,
@@ -73,7 +77,9 @@ ROWS: list[Row] = [
         headline="certificate",
         outage=Outage.TARGET,
         needs_tls=True,
-    ).at(NEIGHBOUR),
+    )
+    .shown_as("url_failing")
+    .at(NEIGHBOUR),
     *Row("stranded-stock", Harm.ISOLATED, till.stranded_stock, headline="stock", outage=Outage.SITE, silences=True).at(
         NEIGHBOUR
     ),
@@ -169,7 +175,7 @@ ROWS: list[Row] = [
     *Row("locked", Harm.BROKEN, member.locked, "unlock", member.seal_shop, silences=True).shown_as("locked").at(SITE),
     *Row("replaced", Harm.NONE, member.replaced).at(*EACH),
     *Row("revoked", Harm.NONE, member.revoked).at(GATEWAY, NEIGHBOUR),
-    *Row("restored", Harm.NONE, member.restored).at(NEIGHBOUR),
+    *Row("restored", Harm.DAMAGED, incident.restored, headline="^incident.*roll").shown_as("incident").at(NEIGHBOUR),
 ]
 
 SAMPLE = ("wan-cut:site", "disk-hung:gateway", "disk-full:neighbour", "probe:neighbour")
