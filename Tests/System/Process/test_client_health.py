@@ -6,7 +6,6 @@ import json
 import time
 from contextlib import closing
 
-import pytest
 from harness import eventually
 from harness.clock import start_shifted
 
@@ -77,7 +76,6 @@ def test_faults_of_clients_and_settings_are_reported_until_they_end(sandbox, mes
     wait_for(node, traffic=harmless)
 
 
-@pytest.mark.release
 def test_a_revoked_token_of_all_tills_is_reported(centre):
     till = centre.token("till", "menu:w")
     centre.token("unused", "menu:w")
