@@ -235,7 +235,7 @@ class Stopping(RightsTestCase):
         a, b, c = self.stocked_shop("abc")
         for server in (b, c):
             server.stop(signal.SIGKILL)
-        self.centre.ctl("revoke", "s1/b", "--confirm=b", f"--keys={self.fleet.mesh.keys}")
+        self.centre.ctl("revoke", "s1/b", "--confirm=b", "--erase", f"--keys={self.fleet.mesh.keys}")
         eventually(lambda: "b" not in standing(a), "the revocation")
         a.stop(signal.SIGKILL)
         self.start(a)
