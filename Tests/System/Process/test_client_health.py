@@ -72,6 +72,7 @@ def test_faults_of_clients_and_settings_are_reported_until_they_end(sandbox, mes
     assert f"content.keep is wrong in {settings}:1" in found[invalid]["message"]
     assert "hunter2" not in json.dumps(found[invalid])
     assert node.get("/readyz").status == 200
+    assert b'mesh_trouble{code="requests_refused"} 1' in node.get("/metrics").body
     settings.write_text("content.keep: 4\n")
     wait_for(node, traffic=harmless)
 

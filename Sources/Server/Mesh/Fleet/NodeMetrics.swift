@@ -102,7 +102,8 @@ private struct NodeMetrics {
     private func checks(_ own: ServerHealth) -> [Metric] {
         let codes: [HealthIssue.Code] =
             ServerReport.Trouble.all.compactMap(\.code) + [
-                .revoked, .contentBehind, .contentFailed,
+                .revoked, .contentBehind, .contentFailed, .urlFailing, .requestsRefused,
+                .requestsSlow, .restarting, .tokenExpiring, .settingsInvalid,
             ]
         let found = Set(own.issues.map(\.code))
         let states = HealthCheck.allCases.compactMap { check in
