@@ -160,7 +160,7 @@ struct HealthText {
         case .neighbourUnreachable:
             "if both are running, the site is split: check the switch, VLANs, Wi-Fi client isolation and firewalls between them"
         case .away where issue.text(.cause) == HealthIssue.siteOffline:
-            "check the site's power and WAN link; its servers may still be working, so keep their data"
+            "check the site's power and WAN link first, as it may still be selling; only if the host is beyond repair, run: meshctl replace \(subject) --out new.ticket"
         case .away:
             "check its power and network, as it may only be cut off; if the host is beyond repair, run: meshctl replace \(subject) --out new.ticket"
         case .suspect, .notDialled: "in a few seconds, run: meshctl why \(subject)"
