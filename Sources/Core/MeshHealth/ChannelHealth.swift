@@ -41,7 +41,8 @@ package struct ChannelHealth: Sendable {
     package func issue(of server: String) -> HealthIssue? {
         guard state == .behind || state == .failed else { return nil }
         let release = state == .failed ? status?.target : pending ?? status?.target
-        let reason = status?.reason ?? ""
+        let isHeld: Bool = status?.phase == .held && pending == nil
+        let reason: String = isHeld ? "its stage has not opened" : status?.reason ?? ""
         return HealthIssue(
             state == .failed ? .contentFailed : .contentBehind, server,
             with: [

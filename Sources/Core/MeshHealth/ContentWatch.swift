@@ -84,9 +84,12 @@ package struct ContentWatch: Sendable {
             let moments = [awaited.flatMap { openedAt[$0] }, progressedAt[member.node]]
             let ages: [Duration?] = moments.map { $0.map { now.since($0) } } + [upFor]
             let idle = ages.compactMap { $0 }.min() ?? .zero
-            let state =
+            var state =
                 status.flatMap { waiting($0, in: channel, pending, idle: isAble ? idle : nil) }
                 ?? (isAble && idle < Self.stallLimit ? .updating : .behind)
+            if state == .held, let status, isStageOverdue(status, in: channel, now: now) {
+                state = .behind
+            }
             return ChannelHealth(
                 channel: channel.name, state: state,
                 intended: pending.first(where: \.isDue)?.number ?? status?.active,
@@ -118,6 +121,16 @@ package struct ContentWatch: Sendable {
             guard let idle else { return .unknown }
             return idle < Self.readyLimit ? .updating : .behind
         }
+    }
+
+    private func isStageOverdue(
+        _ status: ChannelProgress, in channel: Channel, now: Instant
+    ) -> Bool {
+        guard status.phase == .held,
+            let target = channel.releases.last(where: { $0.release.number == status.target }),
+            let opened = openedAt[opening(of: target.release, to: target.openStages.max() ?? 0)]
+        else { return false }
+        return now.since(opened) >= Self.readyLimit + .seconds(target.release.holdSeconds)
     }
 
     /// The releases that are open to a server and newer than the one it serves, newest first.

@@ -82,6 +82,17 @@ private struct Shop {
         #expect(shop.state(at: 5061, .held) == .behind)
     }
 
+    @Test func `gives each stage its hold and a day to open the next`() {
+        var shop = Shop()
+        shop.newer.stages = [.sites(["pilot"]), .sites(["second"]), .all]
+        shop.newer.holdSeconds = 3600
+        #expect(shop.state(at: 0, .held) == .held)
+        #expect(shop.state(at: 27 * 3600 - 1, .held) == .held)
+        #expect(shop.state(at: 27 * 3600, .held) == .behind)
+        shop.openStages = [0, 1]
+        #expect(shop.state(at: 28 * 3600, .held) == .held)
+    }
+
     @Test func `allows for the time zone of a scheduled release`() {
         var shop = Shop()
         shop.newer.activateAt = "2030-01-02T06:00"
