@@ -138,17 +138,17 @@ def test_the_writes_that_a_fork_hides_are_recovered_or_erased(mesh, runtime):
     eventually(lambda: values(shop, "notes") == expected, "the import")
 
 
-def test_a_new_vm_generation_begins_a_writer_generation(mesh):
+def test_a_new_vm_generation_begins_a_writer_generation_and_a_receipt_series(mesh):
     device = mesh.sandbox.path / "vmclock"
 
-    def logs_after(generation):
+    def sell(key, generation):
         device.write_bytes(struct.pack("<4s20xQ72xQ", b"VCLK", 1 << 8, generation))
-        assert centre.http("PUT", "/v1/records/menu/tea", generation).status < 202
-        return centre.http("GET", "/v1/digest/menu@all").body.count(b'"life"')
+        sale = centre.http("PUT", f"/v1/records/sales/{key}?series=till", 1, {"Idempotency-Key": key}).json()
+        return centre.http("GET", "/v1/digest/sales@all").body.count(b'"life"'), sale["numbers"][0]["number"]
 
     device.touch()
     mesh.sandbox.env["VMCLOCK_DEVICE"] = str(device)
     centre = mesh.join("centre")
     centre.start()
-    mesh.namespace(centre, "menu", "register")
-    assert [logs_after(generation) for generation in (7, 7, 8, 8)] == [1, 1, 2, 2]
+    mesh.namespace(centre, "sales", "log")
+    assert list(map(sell, "abcd", (7, 7, 8, 8))) == [(1, 1), (1, 2), (2, 1), (2, 2)]

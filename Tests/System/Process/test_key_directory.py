@@ -222,7 +222,9 @@ class Outage(Keys):
         self.reconnect()
         eventually(lambda: keys(self.shop, "orders") == [], "the neighbour to discard the order")
         incident = f"discarded-{self.new.admin('GET', '/v1/status').json()['id'][:8]}"
-        self.assertIn('"key":', self.shop.ctl("incidents", "export", incident, "orders", "--from", self.shop.name).stdout)
+        self.assertIn(
+            '"key":', self.shop.ctl("incidents", "export", incident, "orders", "--from", self.shop.name).stdout
+        )
         eventually(lambda: self.new.http("PUT", "/v1/records/orders/1", b"soup").status == 403, "the expulsion")
         for text in (
             self.new.ctl("status", check=False).stdout,

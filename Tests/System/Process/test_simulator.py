@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A seed gives the same simulation in every process, whatever runs beside it."""
+"""A seed gives the same simulation in every process, and the centre reports the known failures."""
 
 import unittest
 
-from harness import Sandbox
+import pytest
+from harness import TOP, Sandbox
 
 # Each server loses its copies of the certificates to bit flips, and writes them again in the order of a Dictionary.
 STEPS = ["at 4s stop {}", *["at 5s rot {} notes"] * 60, "at 6s start {}", "at 7s scrub {}", "at 8s stop {}"]
@@ -30,3 +31,20 @@ class DeterminismTests(unittest.TestCase):
         together = traces("--seed=1", "--seeds=3")
         self.assertEqual(len({line.partition(":")[2] for line in together}), 3)
         self.assertEqual(traces("--seed=2", "--seeds=2"), together[1:])
+
+
+@pytest.mark.parametrize(
+    ("scenario", "seed"),
+    [
+        ("Tests/Simulation/known-failures/fork-feed-skips", 4),
+        ("Tests/Simulation/known-failures/fork-field-lost", 1),
+        ("Tests/Simulation/known-failures/fork-loser-lost", 0xB),
+        ("Tests/Simulation/known-failures/fork-pages-miss", 7),
+        ("Tests/Simulation/known-failures/fork-pages-skip", 7),
+        ("cluster/scenarios/fork-overlaps", 0xDE2C9),
+    ],
+)
+def test_a_known_failure_ends_with_an_incident_at_the_centre(sandbox, scenario, seed):
+    output = sandbox.run("meshsim", TOP / f"{scenario}.scenario", f"--seed={seed}", "--trace", check=False).stdout
+    assert '"fork"' in output.splitlines()[0], output
+    assert "which no fault explains" not in output
