@@ -221,9 +221,11 @@ class Outage(Keys):
         self.rotate("enrol")
         self.reconnect()
         eventually(lambda: keys(self.shop, "orders") == [], "the neighbour to discard the order")
-        incident = f"discarded-{self.new.admin('GET', '/v1/status').json()['id'][:8]}"
+        (incident,) = eventually(
+            lambda: self.centre.ctl("incidents", "-o", "name", check=False).stdout.split(), "the incident"
+        )
         self.assertIn(
-            '"key":', self.shop.ctl("incidents", "export", incident, "orders", "--from", self.shop.name).stdout
+            '"key":', self.centre.ctl("incidents", "export", incident, "orders", "--from", self.shop.name).stdout
         )
         eventually(lambda: self.new.http("PUT", "/v1/records/orders/1", b"soup").status == 403, "the expulsion")
         for text in (

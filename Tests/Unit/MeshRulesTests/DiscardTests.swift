@@ -87,7 +87,8 @@ private let orders: Scope = Scope("orders@site/s1")!
         #expect(try DiscardedRecords(store).directory().isEmpty)
     }
 
-    @Test func `records beyond the size limit are counted`() async throws {
+    @Test(.enabled(if: runsSlowTests))
+    func `records beyond the size limit are counted`() async throws {
         let store: Store = try await discard(
             (1...260).map { $0...$0 }, text: String(repeating: "x", count: 65_536))
         #expect(try DiscardedRecords(store).all(in: "orders").count == 255)
