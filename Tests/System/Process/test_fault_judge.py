@@ -91,7 +91,6 @@ RED_VIEWS_OF_A = [
     why(CENTRE, A, "behind"),
     content(CENTRE, A, phase="fetching"),
     metrics(A, 'mesh_trouble{code="unsent"} 1'),
-    metrics(A, 'mesh_issues{code="url_failing"} 1'),
     site_metrics(alive=1),
     site_metrics(trouble=1),
     Answer("check", A, 1, "WARNING"),
@@ -260,6 +259,11 @@ class CopiedObserverTests(unittest.TestCase):
         for code in ("copied", "away", "ticket_reused", "behind"):
             self.assertEqual(verdict(self.COPIED, status(B, issue(code, A))), [(RED, A)], code)
         self.assertEqual(verdict(self.COPIED, status(B)), [(GREEN, B)])
+
+    def test_only_a_lone_server_may_lose_the_centre_between_two_requests(self):
+        answers = [peers(B, CENTRE, state="away"), peers(B, CENTRE)]
+        self.assertEqual(len(contradictions(answers, self.COPIED)), 1)
+        self.assertEqual(contradictions(answers, replace(self.COPIED, members=frozenset({CENTRE, B}))), [])
 
     def test_only_its_suspicion_may_differ_from_one_request_to_the_next(self):
         for observer, state, count in ((B, "suspect", 0), (B, "away", 1), (CENTRE, "suspect", 1)):

@@ -25,8 +25,8 @@ COLUMNS = ("order", "price", "release", "reported", "healed", "green", "one link
 EXIT_NOT_RUN = 77
 FAILURES_SHOWN = 6
 ROW_SECONDS_MAX = 1800
-START_GAP_SECONDS = 3
-"""A row needs most CPU while it starts, so rows start one after another."""
+START_SECONDS = 12
+"""A row needs most CPU while it starts, so only a few start within this time."""
 
 
 def parse() -> tuple[argparse.Namespace, list[Row]]:
@@ -64,11 +64,13 @@ def parse() -> tuple[argparse.Namespace, list[Row]]:
 
 def run_rows(rows: Sequence[Row], options: argparse.Namespace) -> Iterator[tuple[Row, Result]]:
     """Each row runs in a process of its own, which owns its namespaces. Results come as they are ready."""
-    stopping, starting = threading.Event(), threading.Lock()
+    stopping, starting = threading.Event(), threading.Semaphore(len(SAMPLE))
 
     def run(row: Row) -> tuple[Row, Result]:
         starting.acquire()
-        threading.Timer(0 if stopping.is_set() else START_GAP_SECONDS, starting.release).start()
+        timer = threading.Timer(START_SECONDS, starting.release)
+        timer.daemon = True
+        timer.start()
         keep = [options.keep.resolve() / row.name.replace(":", "-")] if options.keep else []
         command = [sys.executable, "-m", "faults.trial", row.name, options.programs, *keep]
         deadline = time.monotonic() + ROW_SECONDS_MAX

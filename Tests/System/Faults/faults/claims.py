@@ -163,7 +163,6 @@ def _metrics(answer: Answer) -> Iterator[Claim]:
     yield Claim(answer, answer.observer, ready == 1, f"mesh_ready {ready:g}", aspect=Aspect.READINESS)
     gauges = ("mesh_trouble{", "mesh_content_channels_behind", "mesh_content_channels_failed")
     alarms = [name for name, value in series.items() if value and name.startswith(gauges)]
-    alarms += [code for code in _CLIENT_CODES if series.get(f'mesh_issues{{code="{code}"}}')]
     checks = ("mesh_ready", "mesh_centre_reachable", "mesh_check_ok{")
     alarms += [f"{name} 0" for name, value in series.items() if not value and name.startswith(checks)]
     yield Claim(answer, EVERYONE if alarms else answer.observer, not alarms, ", ".join(alarms) or "no trouble")
@@ -173,8 +172,6 @@ def _metrics(answer: Answer) -> Iterator[Claim]:
         yield Claim(answer, site, alive == servers and trouble == 0, said)
 
 
-_CLIENT_CODES = ("url_failing", "requests_refused", "requests_slow", "restarting", "token_expiring", "settings_invalid")
-"""These issues have no series in mesh_trouble."""
 _SITE_GAUGES = ("servers", "servers_alive", "trouble")
 
 _TEXT_VIEWS: dict[str, Callable[[Answer], Iterator[Claim]]] = {
