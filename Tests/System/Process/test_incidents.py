@@ -7,7 +7,6 @@ import tempfile
 from pathlib import Path
 
 import pytest
-
 from harness import Server, eventually
 from harness.residue import find_bytes
 
