@@ -152,7 +152,7 @@ package struct Engine {
         case .stay: departure.stay(links: links, &out)
         case .leave: membership.declare(status: .left, now: now)
 
-        case .duplicateBeaconReceived:
+        case .duplicateBeaconReceived, .cloneDetected:
             // Until the duplicate has heard a beacon too, its reports overwrite this server's.
             if !hasTwin(now) { beacons.hurry(now: now) }
             selfCheck.receiveDuplicateBeacon(now: now)

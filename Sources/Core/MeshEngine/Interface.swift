@@ -39,6 +39,8 @@ package enum Input: Sendable {
     case beaconReceived(NodeID, Incarnation, address: Address)
     /// Another process has sent a beacon under this node's key.
     case duplicateBeaconReceived
+    /// Another process keeps using this key, possibly on another LAN.
+    case cloneDetected
     case dialFailed(address: Address, DialFailure)
     /// A dial has reached a server that it was to avoid.
     case dialAvoided(Address, NodeID)

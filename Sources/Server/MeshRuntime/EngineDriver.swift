@@ -37,6 +37,9 @@ package struct EngineDriver {
         var rest: ArraySlice<Effect> = effects[...]
         while let effect = rest.popFirst() { perform(effect, followedBy: &rest, on: host) }
         if case .duplicateBeaconReceived = input { incidents.noteDuplicateBeacon() }
+        if case .tick = input, incidents.detectClone(of: engine, now: scheduler.now) {
+            scheduler.post(.cloneDetected)
+        }
         if case .tick = input, let pass = incidents.nextPass(of: engine, now: scheduler.now) {
             scheduler.runStoreWork(mayBlock: true, pass)
         }

@@ -35,16 +35,20 @@ final class IncidentPublisher: Sendable {
 
     func noteDuplicateBeacon() { state.withLock { $0.duplicateBeacons += 1 } }
 
-    private func noteClone() {
+    /// Returns whether there is new evidence of a running clone.
+    func detectClone(of engine: Engine, now: Instant) -> Bool {
+        let superseded: UInt64 = engine.membership.counters[.superseded]
+        let isCloned: Bool = state.withLock {
+            $0.clones.seesClone(sightings: superseded &+ $0.duplicateBeacons, now: now)
+        }
+        guard isCloned else { return false }
         let incident: Incident = Incident(cloneOf: store.author.node, at: store.milliseconds)
         log.changeFindings { $0.add(incident) }
+        return true
     }
 
     /// Returns the next blocking step, if there is anything to publish.
     func nextPass(of engine: Engine, now: Instant) -> (@Sendable () -> Void)? {
-        let count: UInt64 =
-            engine.membership.counters[.superseded] &+ state.withLock { $0.duplicateBeacons }
-        if state.withLock({ $0.clones.seesClone(sightings: count, now: now) }) { noteClone() }
         let findings: Findings = log.findings
         guard !findings.incidents.isEmpty || !findings.counters.isEmpty, !engine.isRevoked,
             store.writeRefusal == nil, !store.statistics.isDiskFull.load(ordering: .relaxed)
