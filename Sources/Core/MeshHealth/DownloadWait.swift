@@ -9,31 +9,20 @@ package struct DownloadWait: Codable, Equatable, Sendable {
     private static let limitSeconds: UInt64 = 26 * 3600
 
     private let active: String?
-    private let target: String
-    private let bytes: UInt64
-    private var since: UInt64
+    private let since: UInt64
 
-    /// Continues the last wait, unless the download has ended or advanced.
+    /// Continues the last wait, unless the hours have come or a release has arrived.
     ///
     /// - Parameter now: seconds since 1970.
     package static func next(
-        after last: DownloadWait?, status: ChannelProgress, now: UInt64
+        after last: DownloadWait?, status: ChannelProgress, isWithinHours: Bool, now: UInt64
     ) -> DownloadWait? {
-        guard status.phase == .fetching else { return nil }
-        var wait: DownloadWait = DownloadWait(
-            active: status.active?.description, target: status.target.description,
-            bytes: status.bytesHere, since: now)
-        if let last, last.active == wait.active, last.since <= now {
-            // A newer release is no progress, and has its own byte count.
-            if last.target != wait.target {
-                wait.since = last.since
-                return wait
-            }
-            if wait.bytes <= last.bytes { return last }
-        }
-        return status.reason.contains(ContentWatch.hoursSetting) ? wait : nil
+        guard status.phase == .fetching, !isWithinHours else { return nil }
+        let active: String? = status.active?.description
+        if let last, last.active == active, last.since <= now { return last }
+        return DownloadWait(active: active, since: now)
     }
 
-    /// Whether the hours have passed without any progress.
+    /// Whether the server has missed the hours.
     package func isOverdue(now: UInt64) -> Bool { now - min(now, since) >= Self.limitSeconds }
 }

@@ -56,20 +56,21 @@ private struct Shop {
         #expect(shop.state(at: 1012, .failed) == .failed)
     }
 
-    @Test func `waits a day for the download hours, counted from the last progress`() {
+    @Test func `waits a day for the download hours, also across releases that share files`() {
         var wait: DownloadWait?
-        func isOverdue(hour: UInt64, bytes: UInt64, _ reason: String = "content.hours") -> Bool {
+        func isOverdue(hour: UInt64, bytes: UInt64, isOpen: Bool = false) -> Bool {
             let status = ChannelProgress(
-                channel: "web", active: nil, target: Shop.release(hour < 26 ? 1 : 2).number,
+                channel: "web", active: nil, target: Shop.release(hour < 25 ? 1 : 2).number,
                 phase: bytes < 100 ? .fetching : .ready, bytesHere: bytes, bytesAll: 100,
-                reason: reason)
-            wait = DownloadWait.next(after: wait, status: status, now: hour * 3600)
+                reason: "")
+            wait = DownloadWait.next(
+                after: wait, status: status, isWithinHours: isOpen, now: hour * 3600)
             return wait?.isOverdue(now: hour * 3600) == true
         }
-        #expect(!isOverdue(hour: 0, bytes: 90) && !isOverdue(hour: 25, bytes: 0, "restarted"))
+        #expect(!isOverdue(hour: 0, bytes: 90) && !isOverdue(hour: 25, bytes: 0))
         #expect(isOverdue(hour: 26, bytes: 5))
-        #expect(!isOverdue(hour: 27, bytes: 6) && !isOverdue(hour: 52, bytes: 6))
-        #expect(!isOverdue(hour: 60, bytes: 100) && !isOverdue(hour: 61, bytes: 0))
+        #expect(!isOverdue(hour: 27, bytes: 6, isOpen: true) && !isOverdue(hour: 52, bytes: 6))
+        #expect(!isOverdue(hour: 60, bytes: 100) && !isOverdue(hour: 80, bytes: 0))
     }
 
     @Test func `starts the minute when the server's stage opens`() {

@@ -17,7 +17,7 @@ package enum DownloadObstacle: Equatable, Sendable, CustomStringConvertible {
         let unavailable = exchange.unfound(manifest)
         if exchange.peers.isEmpty {
             self = .noLink
-        } else if !exchange.isFarOpen, !unavailable.isEmpty || !sources.contains(where: \.isNear) {
+        } else if !exchange.isFarOpen {
             self = .outsideHours
         } else if let first = unavailable.first {
             self = .chunksUnavailable(count: unavailable.count, first: first)

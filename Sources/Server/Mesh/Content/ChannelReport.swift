@@ -80,6 +80,8 @@ package struct ContentOverview: Sendable {
     package let localTime: String
     /// The same clock in milliseconds since 1970.
     package let wallMilliseconds: UInt64
+    /// Whether `content.hours` allows downloads from other sites now.
+    let isWithinHours: Bool
     /// The age of the centre's latest heartbeat; nil if none has arrived.
     package let heartbeatAge: Duration?
 

@@ -66,7 +66,9 @@ package struct ContentService: Sendable {
             }
             return ContentOverview(
                 channels: Self.reports(worker), own: Self.server(store.fleet.certificate),
-                servers: servers, localTime: time.local, wallMilliseconds: wall, heartbeatAge: age)
+                servers: servers, localTime: time.local, wallMilliseconds: wall,
+                isWithinHours: worker.isWithinHours(time.local),
+                heartbeatAge: age)
         }
     }
 

@@ -93,7 +93,7 @@ struct ContentWorker {
             submit(.records(all))
         }
         exchange.farBytesPerSecond = settings.bytesPerSecond
-        exchange.isFarOpen = settings.isOpen(at: String(time.local.suffix(5)))
+        exchange.isFarOpen = isWithinHours(time.local)
         exchange.tick(time.monotonic)
         measureDownloads()
         submit(.tick(sitePeers: sitePeers, fleet: fleet))
@@ -101,6 +101,8 @@ struct ContentWorker {
         for manifest in repairs.due(at: time.monotonic) { repair(manifest) }
         for manifest in shelf.damagedTrees { reportDamage(manifest) }
     }
+
+    func isWithinHours(_ local: String) -> Bool { settings.isOpen(at: String(local.suffix(5))) }
 
     private mutating func measureDownloads() {
         let previous = meters

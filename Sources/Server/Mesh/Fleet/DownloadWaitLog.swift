@@ -13,13 +13,14 @@ struct DownloadWaitLog: Sendable {
     private var stored: [String: DownloadWait]?
 
     /// Blocks on the disk at the first call, and when a wait begins or ends.
-    mutating func update(_ channels: [ChannelReport], in store: Store) throws {
+    mutating func update(_ overview: ContentOverview, in store: Store) throws {
         let last: [String: DownloadWait] = try stored ?? Self.load(from: store)
         let now: UInt64 = store.milliseconds / 1000
         var waits: [String: DownloadWait] = [:]
-        for report in channels {
+        for report in overview.channels {
             waits[report.channel] = DownloadWait.next(
-                after: last[report.channel], status: report.own, now: now)
+                after: last[report.channel], status: report.own,
+                isWithinHours: overview.isWithinHours, now: now)
         }
         overdue = Set(waits.filter { $0.value.isOverdue(now: now) }.keys)
         if waits != last {

@@ -138,7 +138,7 @@ package struct HealthMonitor: Sendable {
             let waits: DownloadWaitLog = try await read { store in
                 var waits: DownloadWaitLog = last.waits
                 store.attempt("note the wait for content.hours") {
-                    try waits.update(overview.channels, in: store)
+                    try waits.update(overview, in: store)
                 }
                 return waits
             }
