@@ -76,6 +76,7 @@ final class CatchUpMonitor: Sendable {
 
     /// Returns the next blocking step, unless the database has caught up.
     func nextPass(of engine: Engine) -> (@Sendable () -> Void)? {
+        if store.rights.directory.isCatchingUp { isFinished.store(false, ordering: .relaxed) }
         if isFinished.load(ordering: .relaxed) { return nil }
         guard isBehind || !scopes.unconfirmed.isEmpty || hasUnsavedState else {
             isFinished.store(savedNote.withLock { $0 } == note.current, ordering: .relaxed)

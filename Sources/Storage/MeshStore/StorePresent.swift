@@ -63,12 +63,14 @@ struct ProcessState {
         return pulse.beat(at: wall) || isRestored
     }
 
-    mutating func beginTransaction(at wall: UInt64) -> Bool {
-        if pulse.observe(machineGeneration: vmClock?.generation) || isRestored {
-            wasRolledBack = true
+    /// Returns true once for each restore that the hypervisor reports.
+    mutating func takeRestore() -> Bool {
+        guard pulse.observe(machineGeneration: vmClock?.generation) || isRestored else {
+            return false
         }
+        wasRolledBack = true
         isRestored = false
-        return pulse.beginTransaction(at: wall)
+        return true
     }
 
     mutating func begin(_ next: Life) {
@@ -107,6 +109,7 @@ extension Store {
 
     /// What chance and the clock say to the next transaction.
     func nextInput() -> RuleInput {
+        if present.withLock({ $0.takeRestore() }) { rights.publish(.restored) }
         let now = milliseconds
         let isFeedAhead = lastPosition >= FeedPosition(at: now)
         // These bits also name series and transfers. Two copies of a virtual machine must not share
@@ -117,10 +120,9 @@ extension Store {
             let spare = Life(drawn: UInt64(littleEndianBytes: chance) ^ now)
             return RuleInput(
                 life: present.life, earlier: present.earlier,
-                hasSkipped: present.beginTransaction(at: wall()), isFeedAhead: isFeedAhead,
-                spareLife: spare,
-                spareEpoch: Array(chance.suffix(8)), stamp: present.stamp, wall: now,
-                rights: rights.directory)
+                hasSkipped: present.pulse.beginTransaction(at: wall()), isFeedAhead: isFeedAhead,
+                spareLife: spare, spareEpoch: Array(chance.suffix(8)), stamp: present.stamp,
+                wall: now, rights: rights.directory)
         }
         input.missing = accessScopes.missing
         input.isNewOrRestored = accessScopes.isNewOrRestored

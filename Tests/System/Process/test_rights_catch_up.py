@@ -3,6 +3,7 @@
 
 import shutil
 import signal
+import struct
 import subprocess
 import uuid
 
@@ -86,6 +87,19 @@ def stocked_shop(mesh):
     shop.wait_until_caught_up()
     assert change(shop, 5).status == 200
     return centre, shop
+
+
+def test_a_new_vm_generation_withholds_rights_until_the_centre_confirms(mesh):
+    device = mesh.sandbox.path / "vmclock"
+    device.write_bytes(struct.pack("<4s20xQ72xQ", b"VCLK", 1 << 8, 7))
+    mesh.sandbox.env["VMCLOCK_DEVICE"] = str(device)
+    centre, shop = stocked_shop(mesh)
+    centre.stop()
+    assert change(shop, -1).status == 200
+    device.write_bytes(struct.pack("<4s20xQ72xQ", b"VCLK", 1 << 8, 8))
+    assert change(shop, -1).status == 503
+    centre.start()
+    eventually(lambda: change(shop, -1).status == 200, "a sale after the catch-up")
 
 
 def test_new_attributes_are_no_copy_but_a_touch_and_a_copy_in_place_are(mesh):

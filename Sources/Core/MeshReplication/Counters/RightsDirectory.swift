@@ -44,6 +44,8 @@ package struct RightsDirectory: Sendable {
         case starting(Bool)
         /// This database may lack sales, because it is new, restored, rebuilt or a copy.
         case unconfirmed
+        /// The running process was restored from a snapshot, after which it may have sold.
+        case restored
         /// It lacks nothing of these scopes; nil stands for all.
         case confirmed(Set<Scope>?)
         /// No earlier process has used this server's identity.
@@ -94,6 +96,9 @@ package struct RightsDirectory: Sendable {
         case .released(let nodes): released = nodes
         case .starting(let value): isStarting = value
         case .unconfirmed: confirmedScopes = []
+        case .restored:
+            confirmedScopes = []
+            isFirstStart = false
         case .confirmed(let scopes): confirmedScopes = scopes.flatMap { confirmedScopes?.union($0) }
         case .firstStart: isFirstStart = true
         case .inherited(let nodes): inherited = nodes.union(inherited ?? [])

@@ -214,7 +214,7 @@ package struct RightsRegistry: Sendable {
         if released != directory.released { publish(.released(released)) }
     }
 
-    private func publish(_ update: RightsDirectory.Update) {
+    func publish(_ update: RightsDirectory.Update) {
         apply(update)
         store.observers.rightsReleased(update)
     }
