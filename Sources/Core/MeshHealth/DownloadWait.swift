@@ -11,13 +11,14 @@ package struct DownloadWait: Codable, Equatable, Sendable {
     private let active: String?
     private let since: UInt64
 
-    /// Continues the last wait, unless the hours have come or a release has arrived.
+    /// Continues the last wait, unless the download runs within the hours or has ended.
     ///
     /// - Parameter now: seconds since 1970.
     package static func next(
         after last: DownloadWait?, status: ChannelProgress, isWithinHours: Bool, now: UInt64
     ) -> DownloadWait? {
-        guard status.phase == .fetching, !isWithinHours else { return nil }
+        let isStillStalled: Bool = last != nil && !status.reason.isEmpty
+        guard status.phase == .fetching, !isWithinHours || isStillStalled else { return nil }
         let active: String? = status.active?.description
         if let last, last.active == active, last.since <= now { return last }
         return DownloadWait(active: active, since: now)

@@ -62,13 +62,13 @@ private struct Shop {
             let status = ChannelProgress(
                 channel: "web", active: nil, target: Shop.release(hour < 25 ? 1 : 2).number,
                 phase: bytes < 100 ? .fetching : .ready, bytesHere: bytes, bytesAll: 100,
-                reason: "")
+                reason: bytes == 5 ? "no link" : "")
             wait = DownloadWait.next(
                 after: wait, status: status, isWithinHours: isOpen, now: hour * 3600)
             return wait?.isOverdue(now: hour * 3600) == true
         }
         #expect(!isOverdue(hour: 0, bytes: 90) && !isOverdue(hour: 25, bytes: 0))
-        #expect(isOverdue(hour: 26, bytes: 5))
+        #expect(isOverdue(hour: 26, bytes: 4) && isOverdue(hour: 26, bytes: 5, isOpen: true))
         #expect(!isOverdue(hour: 27, bytes: 6, isOpen: true) && !isOverdue(hour: 52, bytes: 6))
         #expect(!isOverdue(hour: 60, bytes: 100) && !isOverdue(hour: 80, bytes: 0))
     }
