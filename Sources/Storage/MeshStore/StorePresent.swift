@@ -58,19 +58,19 @@ struct ProcessState {
         input.findings = findings
     }
 
-    mutating func beat(at wall: UInt64) -> Bool {
-        if pulse.observe(machineGeneration: vmClock?.generation) { isRestored = true }
-        return pulse.beat(at: wall) || isRestored
+    /// Returns true once for each restore that the hypervisor reports.
+    mutating func observeRestore() -> Bool {
+        guard pulse.observe(machineGeneration: vmClock?.generation) else { return false }
+        isRestored = true
+        return true
     }
 
-    /// Returns true once for each restore that the hypervisor reports.
-    mutating func takeRestore() -> Bool {
-        guard pulse.observe(machineGeneration: vmClock?.generation) || isRestored else {
-            return false
-        }
-        wasRolledBack = true
+    mutating func beat(at wall: UInt64) -> Bool { pulse.beat(at: wall) || isRestored }
+
+    mutating func beginTransaction(at wall: UInt64) -> Bool {
+        if isRestored { wasRolledBack = true }
         isRestored = false
-        return true
+        return pulse.beginTransaction(at: wall)
     }
 
     mutating func begin(_ next: Life) {
@@ -102,14 +102,13 @@ extension Store {
     ///
     /// - Parameter wall: milliseconds since 1970 by the host's clock.
     package func beat(at wall: UInt64) {
-        present.withLock {
-            if $0.beat(at: wall) { machine?.write(.none) }
-        }
+        rights.withholdIfRestored()
+        present.withLock { if $0.beat(at: wall) { machine?.write(.none) } }
     }
 
     /// What chance and the clock say to the next transaction.
     func nextInput() -> RuleInput {
-        if present.withLock({ $0.takeRestore() }) { rights.publish(.restored) }
+        rights.withholdIfRestored()
         let now = milliseconds
         let isFeedAhead = lastPosition >= FeedPosition(at: now)
         // These bits also name series and transfers. Two copies of a virtual machine must not share
@@ -120,7 +119,7 @@ extension Store {
             let spare = Life(drawn: UInt64(littleEndianBytes: chance) ^ now)
             return RuleInput(
                 life: present.life, earlier: present.earlier,
-                hasSkipped: present.pulse.beginTransaction(at: wall()), isFeedAhead: isFeedAhead,
+                hasSkipped: present.beginTransaction(at: wall()), isFeedAhead: isFeedAhead,
                 spareLife: spare, spareEpoch: Array(chance.suffix(8)), stamp: present.stamp,
                 wall: now, rights: rights.directory)
         }

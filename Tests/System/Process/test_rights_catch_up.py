@@ -97,6 +97,7 @@ def test_a_new_vm_generation_withholds_rights_until_the_centre_confirms(mesh):
     centre.stop()
     assert change(shop, -1).status == 200
     device.write_bytes(struct.pack("<4s20xQ72xQ", b"VCLK", 1 << 8, 8))
+    eventually(lambda: "catching_up" in shop.admin("GET", "/v1/rights").json(), "the wait, before any write")
     assert change(shop, -1).status == 503
     centre.start()
     eventually(lambda: change(shop, -1).status == 200, "a sale after the catch-up")

@@ -16,6 +16,8 @@ struct CounterCatchUp {
     /// Further rounds follow the first for only this long, since the wait can last for days.
     private static let urgentPeriod: Duration = .seconds(60)
 
+    /// Whether the evidence predates a restore from a snapshot.
+    var wasRestored: Bool = false
     private var predecessors: Set<NodeID> = []
     private var nextPass: Instant = Instant(nanoseconds: 0)
     private var firstRoundEnds: [LinkID: Instant] = [:]
@@ -68,13 +70,14 @@ struct CounterCatchUp {
     ) {
         let directory: RightsDirectory = holders.directory
         let isRelaying: Bool = !behind.isEmpty && !routes.links.own.ticket.isCentral
-        let hasNewPredecessor: Bool = !directory.predecessors.isSubset(of: predecessors)
+        let isOutdated: Bool = wasRestored || !directory.predecessors.isSubset(of: predecessors)
+        wasRestored = false
         predecessors = directory.predecessors
         if !directory.mayLackSales {
             for id in notifiedAt.keys.sorted() { out.send(.catchingUp(false), to: id) }
         }
-        if hasNewPredecessor || !directory.mayLackSales { notifiedAt = [:] }
-        if hasNewPredecessor || !(directory.mayLackSales || isRelaying) {
+        if isOutdated || !directory.mayLackSales { notifiedAt = [:] }
+        if isOutdated || !(directory.mayLackSales || isRelaying) {
             replicator.evidence = CounterEvidence()
             firstRoundEnds = [:]
         }

@@ -22,7 +22,9 @@ struct WriteNegotiator {
         let links: LinkTable = routes.links
         switch input {
         case .seekRights(let want): rights.seek(want, routes: routes, now: now, &out)
-        case .rightsChanged(let update): rights.holders.apply(update)
+        case .rightsChanged(let update):
+            rights.holders.apply(update)
+            if case .restored = update { catchUp.wasRestored = true }
         case .stopping: handover.stop(rights.holders.directory, now: now, &out)
         case .transferred(let id): rights.requestDecided(on: id)
         case .fence(let round):

@@ -100,6 +100,16 @@ package struct RightsRegistry: Sendable {
     /// Lets this server use its rights without a peer's confirmation; nil stands for all scopes.
     package func confirm(_ scopes: Set<Scope>?) { publish(.confirmed(scopes)) }
 
+    /// The rights change under the lock, so that no transaction begins in between.
+    func withholdIfRestored() {
+        let isRestored: Bool = store.present.withLock {
+            guard $0.observeRestore() else { return false }
+            apply(.restored)
+            return true
+        }
+        if isRestored { store.observers.rightsReleased(.restored) }
+    }
+
     /// Ends every wait for sales, at an operator's request.
     package func resume() throws {
         confirm(nil)
@@ -214,7 +224,7 @@ package struct RightsRegistry: Sendable {
         if released != directory.released { publish(.released(released)) }
     }
 
-    func publish(_ update: RightsDirectory.Update) {
+    private func publish(_ update: RightsDirectory.Update) {
         apply(update)
         store.observers.rightsReleased(update)
     }
