@@ -22,6 +22,8 @@ SLOW = 105
 """The manual allows 90 s where the only evidence is a missing report, and less for a stalled release or a copy."""
 COPY = "^incident.*(cop[yi]|clon)"
 ROLLBACK = "^incident(?=.*floor)(?=.*number)(?=.*roll)"
+COPY_CODES = "copied", "incident", "url_failing"
+"""The copy has another address, which the certificate lacks."""
 NO_SPACE = "disk_full", "disk_low", "content_failed"
 
 
@@ -110,10 +112,10 @@ ROWS: list[Row] = [
     .at(NEIGHBOUR),
     *Row("stranger", Harm.NONE, till.stranger).at(SITE),
     *Row("copied", Harm.BROKEN, incident.copied, report_seconds=SLOW, headline=COPY)
-    .shown_as("copied", "incident")
+    .shown_as(*COPY_CODES)
     .at(NEIGHBOUR),
     *Row("cloned", Harm.BROKEN, incident.cloned, prepare=incident.one_server, headline=COPY)
-    .shown_as("copied", "incident")
+    .shown_as(*COPY_CODES)
     .at(GATEWAY),
     *Row("discarded", Harm.DAMAGED, incident.discarded, headline="^incident.*discard")
     .shown_as("incident")
