@@ -73,9 +73,11 @@ package struct RequestWatch: Sendable {
             let failed: Int = samples.reduce(0) { $0 + $1.failures.count }
             let percent: Int = 100 * failed / max(failed, samples.reduce(0) { $0 + $1.requests })
             let isKnown: Bool = fault.flow.token != nil
+            // Clients may race for a key, but one that always loses stores nothing.
+            let needed: Int = fault.cause == "exists" ? 100 : Self.percentNeeded
             guard samples.count == Self.samplesNeeded,
                 isKnown
-                    ? percent >= Self.percentNeeded
+                    ? percent >= needed
                     : areClients(samples, canTokensWrite: canTokensWrite),
                 !issues.contains(where: { $0.text(.cause) == fault.cause })
             else { continue }

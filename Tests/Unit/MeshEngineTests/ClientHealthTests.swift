@@ -60,6 +60,12 @@ private struct ClientBench {
         #expect(bench.run(600, [Traffic(served: 19, failed: 1)]) == [])
     }
 
+    @Test func `keys that exist are an issue only if no write succeeds`() {
+        var bench = ClientBench()
+        #expect(bench.run(60, [Traffic(served: 1, failed: 9, cause: "exists")]) == [])
+        #expect(bench.run(30, [Traffic(failed: 9, cause: "exists")]) == [.requestsRefused])
+    }
+
     @Test func `the issue of a quiet shop lasts from one sale to the next`() {
         var bench = ClientBench()
         for sale in 1...10 {

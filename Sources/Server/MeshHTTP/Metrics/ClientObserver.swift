@@ -12,7 +12,7 @@ internal import NIOHTTP1
 struct ClientObserver: Sendable {
     /// A working application expects these.
     private static let ordinary: Set<ErrorCode?> = [
-        .notFound, .unknownContent, .exists, .floor, .ambiguous, .preconditionFailed, .cursorGone,
+        .notFound, .unknownContent, .floor, .ambiguous, .preconditionFailed, .cursorGone,
         // These have a health issue of their own.
         .revoked, .leaving, .diskFull,
     ]
