@@ -2,6 +2,7 @@
 
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMembership
 internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
@@ -32,6 +33,19 @@ package struct RemoteRights: Sendable {
         }.value
     }
 
+    /// A response is a record, so it needs a working disk. Release 0.3.0 sends none.
+    private func responder(among running: [NodeID]) async throws -> NodeID? {
+        let failing: Set<ServerReport.Trouble> = [.diskFull, .diskStalled, .diskReadOnly]
+        let reports: ReportBook = try await inquiries.fleet.survey().fleet.snapshot.reports
+        let able: NodeID? = running.first { node in
+            guard let report = reports.all[node]?.report.content else { return false }
+            let version: [Int] = report.program.split(separator: ".").compactMap { Int($0) }
+            return failing.isDisjoint(with: report.troubles)
+                && !version.lexicographicallyPrecedes([0, 4])
+        }
+        return able ?? running.first
+    }
+
     private func ask(
         _ topic: Inquiry.Topic, at site: String, about subject: NodeID?
     ) async throws -> RemoteInquiries.Reply {
@@ -48,7 +62,9 @@ package struct RemoteRights: Sendable {
             )
         }
         let advice: String = "use 'meshctl rights' or the console at the site"
-        guard let node = running.first, let target = try store.certificates.latest(of: node) else {
+        guard let node = try await responder(among: running),
+            let target = try store.certificates.latest(of: node)
+        else {
             let result: String = subject == nil ? "its rights are unknown" : "nothing was released"
             throw Problem(.unanswered, "\(site) is offline, so \(result); \(advice)")
         }
@@ -58,7 +74,9 @@ package struct RemoteRights: Sendable {
             return try await inquiries.exchange(inquiry, with: target)
         } catch let problem as Problem where problem.status == ErrorCode.unanswered.entry.status {
             let result: String =
-                subject == nil ? "" : "; the release is withdrawn unless it has arrived"
+                subject == nil
+                ? ""
+                : "; the release may still take effect within five minutes, so keep that server off"
             throw Problem(
                 .unanswered,
                 "\(site)/\(target.ticket.node) did not respond: its link is down or slow, or it runs release 0.3.0 or earlier\(result); try again, or \(advice)"
