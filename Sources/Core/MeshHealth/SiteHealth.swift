@@ -28,7 +28,8 @@ package struct SiteHealth: Sendable {
         servers = members.map(\.standing)
         var all = (members.flatMap(\.issues) + notices).sorted { $0.code.kind < $1.code.kind }
         let gone = servers.filter { $0.state == .away }
-        if gone.count == servers.count {
+        let isClosed: Bool = servers.isEmpty && !all.contains { $0.code == .siteVacant }
+        if gone.count == servers.count, !isClosed {
             (verdict, inVerdictFor) = (.dark, gone.compactMap(\.inStateFor).min())
             // One server stands for an offline site, plus those that reported a fault before.
             let first = all.first

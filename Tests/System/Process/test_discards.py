@@ -85,6 +85,8 @@ def test_the_orders_of_a_revoked_server_are_recovered_or_erased(mesh):
     for name in expected:
         restore(centre, name, export(centre, name, "s1/b"))
     eventually(lambda: {name: values(b, name) for name in expected} == expected, "the import")
+    assert "s1/a is revoked" in export(centre, "orders", "s1/a").stderr
+    assert "keeps the records of discarded-" in b.ctl("leave").stderr
 
 
 @pytest.fixture
@@ -136,6 +138,8 @@ def test_the_writes_that_a_fork_hides_are_recovered_or_erased(mesh, runtime):
     del expected["key-00"]
     restore(centre, "notes", export(centre, "notes", "s1/a"))
     eventually(lambda: values(shop, "notes") == expected, "the import")
+    shop.ctl("leave")
+    eventually(lambda: re.search(r"s1 +troubled .* 0/0", centre.attempt("sites").stdout), "an incident, but no outage")
 
 
 def test_a_new_vm_generation_begins_a_writer_generation_and_a_receipt_series(mesh):

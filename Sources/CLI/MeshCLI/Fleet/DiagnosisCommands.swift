@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
+import Glibc
 import MeshClient
 import MeshCore
 import MeshCrypto
@@ -145,13 +146,40 @@ struct Leave: AsyncParsableCommand {
     var force = false
 
     func run() async throws {
-        let view = try await connection.client().leave(force: force)
+        let client: NodeClient = try connection.client()
+        if !force { try await confirmLossOfDiscards(client) }
+        let view = try await client.leave(force: force)
         Console.complain(
             view.heir.map { heir in
                 let verb = heir.contains(",") ? "hold" : "holds"
                 return "left the mesh; \(heir) \(verb) all records of this server"
             }
                 ?? "left the mesh without handing over its records")
+    }
+
+    /// Discarded records do not replicate, so no peer takes them over.
+    private func confirmLossOfDiscards(_ client: NodeClient) async throws {
+        let open: [IncidentView]
+        do {
+            open = try await IncidentClient(client).list(site: nil).incidents
+                .filter { $0.kind == "discarded" && $0.acknowledged == nil }
+        } catch let problem as Problem {
+            // Release 0.3.0 has no such route, and keeps no discarded records.
+            if problem.status != 404 {
+                Console.complain("warning: cannot check for discarded records: \(problem.detail)")
+            }
+            return
+        }
+        if open.isEmpty { return }
+        let own: StatusView = try await client.status()
+        let kept: [String] = open.filter { $0.reporters.contains("\(own.site)/\(own.node)") }.map(
+            \.id)
+        if kept.isEmpty { return }
+        Console.complain(
+            "warning: this server keeps the records of \(kept.joined(separator: ", ")), which 'meshctl incidents export' cannot fetch once it has left"
+        )
+        guard isatty(STDIN_FILENO) == 1 else { return }
+        try Console.demand(own.node, given: nil, to: "leave without them")
     }
 }
 

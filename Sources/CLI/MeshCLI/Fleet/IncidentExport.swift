@@ -23,15 +23,23 @@ struct IncidentExport: AsyncParsableCommand {
     func run() async throws {
         var isComplete: Bool = true
         let client: IncidentClient = IncidentClient(try connection.client())
-        for try await line in try await client.discarded(id, namespace, at: from) {
-            guard line.starts(with: #"{"warning":"#.utf8) else {
-                Console.write(line + [10])
-                continue
+        let lines = try await client.discarded(id, namespace, at: from)
+        do {
+            for try await line in lines {
+                guard line.starts(with: #"{"warning":"#.utf8) else {
+                    Console.write(line + [10])
+                    continue
+                }
+                for (level, text) in try JSONDecoder().decode(
+                    [String: String].self, from: Data(line))
+                {
+                    Console.complain("\(level): \(text)")
+                }
+                isComplete = false
             }
-            for (level, text) in try JSONDecoder().decode([String: String].self, from: Data(line)) {
-                Console.complain("\(level): \(text)")
-            }
-            isComplete = false
+        } catch {
+            throw Failure(
+                "the export from \(from) is incomplete (\(error)); run it again", code: 69)
         }
         if !isComplete { throw ExitCode(2) }
     }

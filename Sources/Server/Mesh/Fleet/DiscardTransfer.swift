@@ -48,6 +48,10 @@ package struct DiscardTransfer: Sendable {
         guard Inquiries(store: store).maySend else {
             throw Problem(.forbidden, "only a central server can query others; run this there")
         }
+        guard !store.revocations.isRevoked(target) else {
+            throw Problem(
+                .badQuery, "\(server) is revoked; name a server that reported the incident")
+        }
         let key: AgreementKey = Self.ephemeralKey()
         let first: [UInt8] = try await fetch(0, of: selection, from: target, key: key)
         return { write in

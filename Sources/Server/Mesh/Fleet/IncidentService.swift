@@ -126,7 +126,8 @@ package struct IncidentService: Sendable {
         case .clone: "two hosts ran with its key; stop the copy, and give that a ticket of its own"
         case .floorBreached: "these counters were sold below their floor; correct the stock"
         case .numberRepeated: "it issued these receipt numbers twice; correct the accounts"
-        case .discarded: "these writes were discarded; save them with: meshctl incidents export"
+        case .discarded:
+            "these writes were discarded; save them with: meshctl incidents export ID NAMESPACE --from REPORTER"
         }
     }
 }
