@@ -139,7 +139,8 @@ def test_the_writes_that_a_fork_hides_are_recovered_or_erased(mesh, runtime):
     restore(centre, "notes", export(centre, "notes", "s1/a"))
     eventually(lambda: values(shop, "notes") == expected, "the import")
     shop.ctl("leave")
-    eventually(lambda: re.search(r"s1 +troubled .* 0/0", centre.attempt("sites").stdout), "an incident, but no outage")
+    eventually(lambda: "0/0" in centre.ctl("sites", check=False).stdout, "the closed site")
+    assert re.search(r"s1 +troubled", centre.ctl("sites", check=False).stdout)
 
 
 def test_a_new_vm_generation_begins_a_writer_generation_and_a_receipt_series(mesh):

@@ -176,7 +176,7 @@ struct Leave: AsyncParsableCommand {
             \.id)
         if kept.isEmpty { return }
         Console.complain(
-            "warning: this server keeps the records of \(kept.joined(separator: ", ")), which 'meshctl incidents export' cannot fetch once it has left"
+            "warning: this server keeps the records of \(kept.joined(separator: ", ")), which 'meshctl incidents export' cannot fetch once it has left; export them first, then run 'meshctl incidents ack'"
         )
         guard isatty(STDIN_FILENO) == 1 else { return }
         try Console.demand(own.node, given: nil, to: "leave without them")

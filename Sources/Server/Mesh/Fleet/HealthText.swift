@@ -270,6 +270,7 @@ struct HealthText {
         case "needs_index": "create the index that the response names, with 'meshctl index create'"
         case "schema_violated": "correct the application, or the schema with 'meshctl schema'"
         case "unknown_namespace": "correct the application, or run: meshctl namespace create"
+        case "exists": "give the client unused keys; a reinstalled one may be repeating its numbers"
         case "host_refused": "add the name that the clients use to http.hosts"
         case let code:
             "see the response in the application's log"

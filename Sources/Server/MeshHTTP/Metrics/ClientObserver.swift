@@ -60,6 +60,12 @@ struct ClientObserver: Sendable {
         if let code = response.errorCode, Self.ordinary.contains(ErrorCode(rawValue: code)) {
             return nil
         }
+        // An import and a connector skip the entries that a log already has.
+        if response.errorCode == ErrorCode.exists.rawValue,
+            request.headers[.prefer] != nil || request.headers[.writeOrigin] != nil
+        {
+            return nil
+        }
         let path: [Substring] = request.path.split(separator: "/", maxSplits: 3)
         guard path.count > 1, path.last != "dry-run" else { return nil }
         let isInteractive: Bool = path[0] == "v1" && Self.interactive.contains(path[1])
