@@ -103,7 +103,8 @@ package struct LinkMachine: ~Copyable {
     /// What to send before closing, so that the dialler can tell a refusal from an outage.
     package func refusal(for error: LinkError) -> [UInt8] {
         switch error {
-        case .noCommonVersion, .unknownEpoch: isInitiator ? [] : preamble()
+        case .noCommonVersion: isInitiator ? [] : preamble()
+        case .unknownEpoch: isInitiator ? [] : preamble() + [0, 0]
         case .handshake where !isInitiator && !hasAnswered: [0, 0]
         default: []
         }
