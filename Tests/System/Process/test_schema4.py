@@ -91,6 +91,15 @@ class Schema4(unittest.TestCase):
         self.assertEqual(len(resolved), 1)
         for server in everyone:
             self.assert_converges(server, {"notes/conflict": resolved})
+        # The stale server has discarded two writes of the revoked one.
+        (incident,) = eventually(lambda: self.centre.admin("GET", "/v1/incidents").json()["incidents"], "the incident")
+        self.assertEqual((incident["kind"], incident["server"]), ("discarded", "s1/stolen.schema4"))
+
+        def count() -> int:
+            return self.centre.admin("GET", f"/v1/incidents/{incident['id']}").json()["count"]
+
+        eventually(lambda: count() == 2, "both writes")
+        self.centre.ctl("incidents", "ack", incident["id"])
         eventually(lambda: all(s.ctl("check", check=False).returncode == 0 for s in everyone), "healthy servers")
         eventually(lambda: len({s.ctl("digest", "notes@all").stdout for s in everyone}) == 1, "equal digests")
         self.assertEqual(states(self.stale)["stolen"], "revoked")
