@@ -73,6 +73,7 @@ def test_the_orders_of_a_revoked_server_are_recovered_or_erased(mesh):
     assert (result.returncode, len(result.stdout.splitlines())) == (2, 30), result.stderr
     assert "scan: the content of a discarded file is not kept" in result.stderr
     assert "soup: increment by -30 " in export(centre, "stock", "s1/b").stderr
+    mesh.namespace(centre, "menu", "register")
     assert "keeps no records" in export(centre, "menu", "s1/b").stderr
     assert b.http("GET", "/v1/discarded/orders/b?incident=x").status == 403
 

@@ -30,6 +30,7 @@ package struct DiscardTransfer: Sendable {
     package func export(_ incident: String, namespace: String, from server: String) async throws
         -> Body
     {
+        _ = try ScopeResolver(store: store).resolve(namespaces: [namespace], sites: [])
         let selection: String = "\(incident) \(namespace)"
         guard selection.utf8.count <= 160, selection.split(separator: " ").count == 2 else {
             throw Problem(.badQuery, "name one incident and one namespace")

@@ -58,7 +58,8 @@ package struct IncidentService: Sendable {
 
     private func all(at site: String?) throws -> [Filed] {
         if let site, !log.holds(site) {
-            throw Problem(.notFound, "this server does not hold the site '\(site)'; ask the centre")
+            throw Problem(
+                .forbidden, "this server does not hold the site '\(site)'; ask the centre")
         }
         return try (site.map { [$0] } ?? log.sites()).flatMap { site in
             try log.all(at: site).filter { !$0.hasExpired(at: store.milliseconds) }.map {
