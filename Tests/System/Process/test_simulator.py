@@ -36,10 +36,10 @@ class DeterminismTests(unittest.TestCase):
 @pytest.mark.parametrize(
     ("scenario", "seed"),
     [
-        ("Tests/Simulation/known-failures/fork-feed-skips", 4),
-        ("Tests/Simulation/known-failures/fork-field-lost", 1),
-        ("Tests/Simulation/known-failures/fork-loser-lost", 0xB),
-        ("Tests/Simulation/known-failures/fork-pages-miss", 7),
+        ("Tests/Simulation/known-failures/fork-feed-skips", 0xC),
+        ("Tests/Simulation/known-failures/fork-field-lost", 8),
+        ("Tests/Simulation/known-failures/fork-loser-lost", 4),
+        ("Tests/Simulation/known-failures/fork-pages-miss", 4),
         ("Tests/Simulation/known-failures/fork-pages-skip", 7),
         ("cluster/scenarios/fork-overlaps", 0xDE2C9),
     ],
