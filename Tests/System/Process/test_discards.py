@@ -140,8 +140,7 @@ def test_the_writes_that_a_fork_hides_are_recovered_or_erased(mesh, runtime):
     restore(centre, "notes", export(centre, "notes", "s1/a"))
     eventually(lambda: values(shop, "notes") == expected, "the import")
     shop.ctl("leave")
-    eventually(lambda: "0/0" in centre.ctl("sites", check=False).stdout, "the closed site")
-    assert re.search(r"s1 +troubled", centre.ctl("sites", check=False).stdout)
+    eventually(lambda: re.search(r"s1 +troubled .* 0/0", centre.ctl("sites", check=False).stdout), "the closed site")
 
 
 def test_a_new_vm_generation_begins_a_writer_generation_and_a_receipt_series(mesh):
