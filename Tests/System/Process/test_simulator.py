@@ -36,7 +36,7 @@ class DeterminismTests(unittest.TestCase):
 @pytest.mark.parametrize(
     ("scenario", "seed"),
     [
-        ("Tests/Simulation/known-failures/fork-feed-skips", 0xC),
+        ("Tests/Simulation/known-failures/fork-feed-skips", 0x10),
         ("Tests/Simulation/known-failures/fork-field-lost", 8),
         ("Tests/Simulation/known-failures/fork-loser-lost", 4),
         ("Tests/Simulation/known-failures/fork-pages-miss", 4),
