@@ -2,23 +2,21 @@
 
 package import MeshCore
 
-/// An amount that a node has subtracted from its cell because another node counts it too.
+/// An amount that a node has subtracted from its `CounterCell`, because a client's retry made
+/// another node apply the same increment.
 ///
-/// The amount counts again wherever the other node's state is missing, so a revocation of that
-/// node cannot take it away. Layout: the article `CounterFormat`.
+/// The amount counts again wherever the other node's state is missing, so revoking that node cannot
+/// lose the increment. The article `CounterFormat` has the layout.
 package struct Cancellation: Hashable, Sendable {
-    /// The tag of the record extension.
     package static let tag: UInt8 = 132
-    /// Most cancellations that a cell lists.
     package static let countMax = 8
 
-    /// The state of another node's life that counts the remaining copy.
+    /// The entry in another node's cell that includes the remaining copy of the increment.
     package struct Witness: Hashable, Comparable, Sendable {
         /// The node, abbreviated as in `CounterCell.Transfer`.
         let node: UInt64
-        /// Its life.
         package let life: Life
-        /// How many increments that life had taken.
+        /// How many increments that generation had applied.
         package let count: UInt64
 
         /// Identifies the state of a cell's entry.
@@ -31,7 +29,6 @@ package struct Cancellation: Hashable, Sendable {
             (self.node, self.life, self.count) = (node, life, count)
         }
 
-        /// Orders by node, life and count.
         package static func < (lhs: Witness, rhs: Witness) -> Bool {
             (lhs.node, lhs.life, lhs.count) < (rhs.node, rhs.life, rhs.count)
         }

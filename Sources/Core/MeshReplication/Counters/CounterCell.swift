@@ -3,24 +3,21 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// One increment of a counter, by the name that its app gave it.
+/// One increment of a counter.
 package struct Increment: Hashable, Sendable {
-    /// The name: equal for one increment that two servers took, since a retry went to the other.
+    /// Derived from the idempotency key, so a retry at another server has the same ID.
     package let name: UInt64
-    /// By how much; 0 where rights were transferred, which changes no value.
+    /// Zero for a transfer of rights, which does not change the counter's value.
     package let amount: Int64
 
-    /// Names an increment.
     package init(name: UInt64, amount: Int64) {
         self.name = name
         self.amount = amount
     }
 
-    /// The name of one of a request's increments.
-    ///
     /// - Parameters:
-    ///   - request: what the app called its request, with its own name.
-    ///   - index: which of the request's writes it is.
+    ///   - request: The request's idempotency key, qualified by its client.
+    ///   - index: The position of the increment among the request's writes.
     package static func name(of request: [UInt8], at index: Int) -> UInt64 {
         var writer = WireWriter(reserving: request.count + 8)
         writer.u64(UInt64(index))
@@ -29,56 +26,53 @@ package struct Increment: Hashable, Sendable {
     }
 }
 
-/// All that one node has added to a counter, as it stands in one record of that node.
+/// One node's contribution to a replicated counter, whose value is the sum of all cells.
 ///
-/// A node writes its own cell alone, so none can touch what another added; the value is the sum of
-/// all cells. A life's increments are numbered, so two states of one life tell which is later. See
-/// the article `CounterFormat`.
+/// Only the node itself writes its cell. The cell has an entry per writer generation, whose count
+/// of increments orders the states of that generation. It also lists the IDs of recent increments,
+/// so that a retry that two nodes applied counts once. See the article `CounterFormat`.
 package struct CounterCell: Hashable, Sendable {
-    /// Rights that a life has given to another node.
+    /// Rights to decrement (see `CounterRights`) that a generation has given to another node.
     package struct Transfer: Hashable, Sendable {
         package static let bytesMax: Int = 16
 
-        /// The first bytes of the node's identity.
+        /// The receiving node's `shortID`.
         package let receiver: UInt64
-        /// How much it may take more, all transfers together; more than 0.
+        /// The total of all transfers to the receiver, which is positive.
         package var amount: Int64
 
-        /// Names a sum of transfers.
         package init(to receiver: UInt64, amount: Int64) {
             self.receiver = receiver
             self.amount = amount
         }
 
-        /// How cells name a node.
+        /// The first eight bytes of a node's ID, by which cells refer to it.
         package static func name(of node: NodeID) -> UInt64 {
             node.array.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
         }
     }
 
-    /// What one life of the node has added.
+    /// The contribution of one writer generation.
     package struct Entry: Hashable, Sendable {
-        /// The life.
         package let life: Life
-        /// How many increments it took.
+        /// The number of increments that it has applied.
         package var count: UInt64
-        /// Their sum.
+        /// The sum of those increments.
         package var total: Int64
-        /// The latest of them, the last one last.
+        /// The latest increments, oldest first.
         package var recent: [Increment]
-        /// Earlier ones that another cell names too.
+        /// Older increments that stay listed because another cell lists them too.
         package var shared: [Increment]
-        /// To whom it has given rights, ascending.
+        /// Sorted by receiver.
         package var transfers: [Transfer]
 
-        /// A life that has added nothing yet.
         package init(life: Life) {
             self.life = life
             (count, total, recent, shared, transfers) = (0, 0, [], [], [])
         }
     }
 
-    /// The lives, each once, the one that wrote the cell last.
+    /// One entry per generation. The last belongs to the generation that wrote the cell.
     package var entries: [Entry]
 
     /// What the node has subtracted as duplicates, oldest first. A record extension holds them.
@@ -86,7 +80,6 @@ package struct CounterCell: Hashable, Sendable {
     /// What the node has taken over from other servers. A record extension holds them.
     var claims: [RightsClaim] = []
 
-    /// Holds what lives have added.
     package init(_ entries: [Entry]) { self.entries = entries }
 
     /// Decodes the cell that a record holds; nil if it holds none.
@@ -135,7 +128,6 @@ package struct CounterCell: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes exactly one cell.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         let count = try reader.count("lives", limit: CounterSpecification.livesMax)
@@ -147,7 +139,7 @@ package struct CounterCell: Hashable, Sendable {
             var entry = Entry(life: Life(try reader.u64()))
             guard lives.insert(entry.life).inserted else { throw .invalid("a life twice") }
             entry.count = try reader.varint()
-            // The life that writes a cell of another again has taken nothing yet.
+            // Only a generation that rewrites a cell after a fork can have no increments.
             let least: UInt64 = entries.count + 1 == count && count > 1 ? 0 : 1
             guard (least...Dot.sequenceMax).contains(entry.count) else {
                 throw .invalid("increments")
@@ -207,7 +199,7 @@ package struct CounterCell: Hashable, Sendable {
         return list
     }
 
-    /// Whether it counts all that another cell of its node counts.
+    /// Whether this cell includes every increment of another cell of the same node.
     package func counts(_ other: CounterCell) -> Bool {
         if entries.count == 1, other.entries.count == 1 {
             return entries[0].life == other.entries[0].life
@@ -216,7 +208,7 @@ package struct CounterCell: Hashable, Sendable {
         if entries.starts(with: other.entries, by: { $0.life == $1.life }) {
             return zip(entries, other.entries).allSatisfy { $1.count == 0 || $0.counts($1) }
         }
-        // Most cells that it does not count are full ones of earlier lives.
+        // A fast path for the usual negative case, a full cell of earlier generations.
         if let last = other.entries.last, last.count > 0,
             !entries.contains(where: { $0.life == last.life })
         {
@@ -229,7 +221,7 @@ package struct CounterCell: Hashable, Sendable {
         }
     }
 
-    /// Whether each life took as many increments as in another cell that counts the same lives.
+    /// Whether every generation has the same number of increments in both cells.
     func isAsFar(as other: CounterCell) -> Bool {
         if let last = entries.last, let rival = other.entries.last, last.life == rival.life,
             last.count != rival.count
@@ -243,7 +235,7 @@ package struct CounterCell: Hashable, Sendable {
         return mine.filter { $0.value > 0 } == theirs.filter { $0.value > 0 }
     }
 
-    /// How many increments it counts beyond earlier cells of its node without listing them.
+    /// How many increments are new since some earlier cells of its node, but are not listed.
     package func unlistedCount(since earlier: [CounterCell]) -> Int {
         let states = earlier.flatMap(\.entries)
         return entries.reduce(0) { sum, entry in
@@ -253,32 +245,29 @@ package struct CounterCell: Hashable, Sendable {
         }
     }
 
-    /// Whether it names an increment among those that it took.
     package func names(_ increment: Increment) -> Bool {
         entries.contains { $0.recent.contains(increment) || $0.shared.contains(increment) }
     }
 }
 
 extension CounterCell.Entry {
-    /// Whether it counts all that another state of its life counts.
+    /// Whether this state includes every increment of another state of the same generation.
     func counts(_ other: Self) -> Bool { count >= other.count && other.beyond(self) == nil }
 
-    /// The increments that it names.
     package var named: [Increment] { recent + shared }
 
-    /// What this state of a life counts that another state of the same life does not.
+    /// The increments of this state that another state of the same generation lacks, or nil if
+    /// none.
     ///
-    /// Of one machine's two states the earlier is part of the later. But a machine that was put
-    /// back with its memory, or runs twice, takes other increments under the same numbers: their
-    /// names show it, as far back as both states name them. What the other does not name any more
-    /// the two are taken to have in common.
-    ///
-    /// - Returns: nil if the other counts all of it.
+    /// Normally one state is a prefix of the other. A machine that was restored from a memory
+    /// snapshot, or that runs twice, gives the same numbers to different increments. Their IDs
+    /// reveal that as far back as both states list them. Older increments are assumed to be common
+    /// to both.
     package func beyond(_ other: Self) -> Self? {
         var rest = Self(life: life)
         let firstNamed = count - UInt64(recent.count)
         if firstNamed >= other.count {
-            // The other is taken to be the beginning of this one: nothing that is named shows more.
+            // The lists do not overlap, so assume that the other state is a prefix of this one.
             guard count > other.count else { return nil }
             rest.count = count - other.count
             (rest.total, rest.recent) = (total &- other.total, recent)
@@ -286,11 +275,11 @@ extension CounterCell.Entry {
         }
         let unnamed = other.count - UInt64(other.recent.count)
         for (place, one) in zip((firstNamed + 1)..., recent) where place > unnamed {
-            // Bounded: this is an index of the other's list, where one history has the same name.
+            // Bounded: the index lies in the other's list. Without a fork, the IDs match there.
             if place <= other.count, other.recent[Int(place - unnamed - 1)] == one { continue }
             if other.recent.contains(one) || other.shared.contains(one) { continue }
             rest.count += 1
-            // Bounded: a cell names at most 64 amounts, each below 2^53.
+            // Bounded: a cell lists at most 64 amounts, each below 2^53.
             rest.total += one.amount
             rest.recent.append(one)
         }

@@ -3,7 +3,9 @@
 package import MeshCore
 internal import MeshTrust
 
-/// What anti-entropy with one peer has shown about the scopes that decide counter rights.
+/// What anti-entropy with one peer has shown about the scopes that determine `CounterRights`.
+///
+/// A server whose database may be outdated uses it to tell when it can safely decrement again.
 package struct CounterComparison: Sendable {
     /// The counter scopes that both servers may hold.
     package let counters: Set<Scope>
@@ -22,7 +24,8 @@ package struct CounterComparison: Sendable {
 
     package var confirmed: Set<Scope?> { Set<Scope?>(counters.map { $0 } + [nil]).filter(confirms) }
 
-    /// Nil stands for all scopes. A peer outside a group has nothing of that group's scopes.
+    /// Whether this server has caught up with the peer in a scope, or in all of them for nil. A
+    /// peer outside a group has nothing of that group's scopes.
     package func confirms(_ scope: Scope?) -> Bool {
         guard complete.isSuperset(of: basis) else { return false }
         guard let scope else { return complete.isSuperset(of: counters) }

@@ -2,22 +2,19 @@
 
 package import MeshCore
 
-/// How much each server may take from a counter that is not to fall below nothing.
+/// How much each server may subtract from a bounded counter, which must not fall below zero.
 ///
-/// Who adds may take as much, and may give some of that to another server. No server takes more
-/// than it may, so all together never take more than there is, whoever is cut off from whom. The
-/// rights of all servers add up to the value. (Escrow: O'Neil, 1986; as a replicated type: Balegas
+/// A server that adds an amount gains that many *rights*, and may transfer them to other servers.
+/// All rights add up to the counter's value and no server subtracts more than its own, so the bound
+/// holds during any network partition. This is escrow (O'Neil, 1986) as a replicated type (Balegas
 /// et al., "Extending Eventually Consistent Cloud Databases for Enforcing Numeric Invariants",
-/// 2015.)
+/// 2015).
 package struct CounterRights: Sendable {
-    /// A server with what it may take.
+    /// A server and its rights.
     package struct Holder: Hashable, Sendable {
-        /// The server, as cells name it.
         package let name: UInt64
-        /// How much.
         package let amount: Int64
 
-        /// Names a holder.
         package init(name: UInt64, amount: Int64) { (self.name, self.amount) = (name, amount) }
     }
 
@@ -29,7 +26,6 @@ package struct CounterRights: Sendable {
     /// How much of the other servers' debts each holder covers.
     private var charges: [UInt64: Int128] = [:]
 
-    /// Finds the rights that cells show.
     package init(
         _ cells: [(node: NodeID, cell: CounterCell)], succession: RightsSuccession = .init()
     ) {
@@ -64,7 +60,7 @@ package struct CounterRights: Sendable {
             for state in states.count == 1 ? states : CounterCell.union(states) {
                 own += Int128(state.total)
             }
-            // What two servers took under one name counts once, and is the first one's.
+            // An increment that two servers applied counts once, for the lower author.
             for one in Set(states.flatMap(\.named)) where !named.insert(one).inserted {
                 own -= Int128(one.amount)
             }
@@ -87,7 +83,7 @@ package struct CounterRights: Sendable {
         return amounts
     }
 
-    /// What a life has given, by any of its states: each goes on from the one before.
+    /// A generation's transfers by receiver. Totals only grow, so the greatest is the latest.
     private static func transfers(_ states: [CounterCell.Entry]) -> [UInt64: Int64] {
         states.reduce(into: [:]) { all, state in
             for transfer in state.transfers {
@@ -96,8 +92,7 @@ package struct CounterRights: Sendable {
         }
     }
 
-    /// How much a server may take; less than nothing where it took more, as one can that does not
-    /// ask for a floor.
+    /// A server's rights. They are negative if it has overdrawn them by writes without a floor.
     package func of(_ node: NodeID) -> Int64 {
         let name: UInt64 = CounterCell.Transfer.name(of: node)
         return name == succession.suspended ? 0 : amounts[name].map(Self.clamped) ?? 0
@@ -140,7 +135,7 @@ package struct CounterRights: Sendable {
         return Int64(max(-most, min(most, amount)))
     }
 
-    /// Who may take something, whoever may take most first.
+    /// The servers that have rights, the richest first.
     package var holders: [Holder] { Self.holders(amounts) }
 
     private static func holders(_ amounts: [UInt64: Int128]) -> [Holder] {
@@ -149,10 +144,8 @@ package struct CounterRights: Sendable {
             .sorted { ($1.amount, $0.name) < ($0.amount, $1.name) }
     }
 
-    /// How much a server gives that is asked for rights: what is wanted, or half of what it has, so
-    /// that the next customer there need not wait.
-    ///
-    /// - Parameter rights: what it has.
+    /// How much a server with `rights` transfers on request. It gives at least half, so that the
+    /// requester's next decrement need not wait.
     package static func gift(wanted: Int64, of rights: Int64) -> Int64 {
         max(0, min(rights, max(wanted, rights / 2)))
     }

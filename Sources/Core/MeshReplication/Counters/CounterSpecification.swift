@@ -2,28 +2,28 @@
 
 internal import MeshCore
 
-/// What binds the servers of a mesh in a namespace of counters: the article `CounterFormat`.
+/// The limits of a `CounterCell`, on which all servers must agree. See the article `CounterFormat`.
 package enum CounterSpecification {
-    /// Highest amount of one increment, of a life's total and of a value, either way: what every
-    /// reader of JSON holds exactly.
+    /// The greatest magnitude of an increment, a total or a value. JSON parsers represent it
+    /// exactly.
     package static let amountMax = StrictJSON.integerMax
-    /// Most lives of one node in a cell.
+    /// The maximum number of writer generations in a cell.
     package static let livesMax = 2048
-    /// Increments that a cell names, the latest ones.
+    /// How many of its latest increments a cell lists, to detect duplicates.
     package static let recentMax = 64
-    /// Increments that a cell names because another cell names them too.
+    /// How many older increments a cell may list because another cell lists them too.
     package static let sharedMax = 64
 
-    /// Times that a cell names a server to which a life has given rights, at most.
+    /// The maximum number of rights transfers in a cell, over all its generations.
     package static let transfersMax = 1024
 
-    /// Bytes of an increment in a cell, at most.
+    /// The maximum encoded size of a listed increment.
     package static let incrementBytesMax = 16
 }
 
-/// What a server does with its own cells, and no other server need do alike.
+/// Local limits, which may differ between servers.
 package enum CounterTuning {
-    /// Lives that a cell grows to. Each increment writes its cell anew, so what it costs ends here,
-    /// however often the server was started: the next life begins a cell beside the full one.
+    /// After this many generations, a server starts another cell. Each increment rewrites its whole
+    /// cell, so this bounds the cost of a write however often the server has restarted.
     package static let livesMax = 64
 }

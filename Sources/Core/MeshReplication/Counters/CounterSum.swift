@@ -2,14 +2,13 @@
 
 package import MeshCore
 
-/// The value of a counter: what its cells add up to, each increment once.
+/// The value of a counter: the sum of its per-node cells, with duplicate increments counted once.
 package struct CounterSum: Sendable {
-    /// The value. What does not fit, as only servers that lie make it, is the nearest that does.
+    /// Clamped to `CounterSpecification.amountMax`, which only hostile servers exceed.
     package let value: Int64
 
-    /// Adds up cells, in whatever order they come.
     package init(_ cells: [(node: NodeID, cell: CounterCell)]) {
-        // Cells of many lives add up to more than 64 bits hold.
+        // The totals of many generations can overflow 64 bits.
         var sum: Int128 = Cancellation.unwitnessed(in: cells).values.reduce(0, +)
         if let plain = Self.plainSum(cells.map(\.cell)) {
             value = Self.clamped(sum + plain)
@@ -20,7 +19,7 @@ package struct CounterSum: Sendable {
             for state in states.count == 1 ? states : CounterCell.union(states) {
                 sum += Int128(state.total)
             }
-            // Within one life an app's name stands for one increment, whichever state names it.
+            // Subtract each increment that another generation has already contributed.
             for one in Set(states.flatMap(\.named)) where !named.insert(one).inserted {
                 sum -= Int128(one.amount)
             }
@@ -33,7 +32,7 @@ package struct CounterSum: Sendable {
         return Int64(max(-most, min(most, sum)))
     }
 
-    /// The totals together, where nothing is in two places; nil where something is, or may be.
+    /// The fast path. Returns nil if a generation or an increment ID occurs more than once.
     private static func plainSum(_ cells: [CounterCell]) -> Int128? {
         var sum: Int128 = 0
         guard cells.count > 1 || cells.first?.entries.count ?? 0 > 1 else {
@@ -50,7 +49,7 @@ package struct CounterSum: Sendable {
         return sum
     }
 
-    /// The states of each life.
+    /// Groups the cells' entries by node and generation.
     static func states(
         _ cells: [(node: NodeID, cell: CounterCell)]
     ) -> [Author: [CounterCell.Entry]] {
@@ -65,10 +64,10 @@ package struct CounterSum: Sendable {
 }
 
 extension CounterCell {
-    /// States of one life as states that have nothing in common: the latest, and of the others what
-    /// they count beyond it and beyond each other.
+    /// Makes states of one generation disjoint. Returns the latest, followed by the increments that
+    /// each forked state adds to those before it.
     static func union(_ states: [Entry]) -> [Entry] {
-        // The order hangs on the states alone, so all servers come to the same value.
+        // The order depends only on the states, so all servers compute the same value.
         let sorted = states.sorted { one, other in
             if one.count != other.count { return one.count > other.count }
             return CounterCell([other]).encoded.lexicographicallyPrecedes(
@@ -79,8 +78,8 @@ extension CounterCell {
         var strays: Set<Increment> = []
         for state in sorted.dropFirst() {
             guard var more = state.beyond(latest) else { continue }
-            // Another stray may have been taken in the same history.
-            // Bounded: a cell names at most 64 amounts, each below 2^53.
+            // Two states of the same branch of a fork can list the same increment.
+            // Bounded: a cell lists at most 64 amounts, each below 2^53.
             for one in more.recent where !strays.insert(one).inserted { more.total -= one.amount }
             all.append(more)
         }

@@ -2,21 +2,20 @@
 
 package import MeshCore
 
-/// Decides which cells a node writes about increments that it and another node both took.
+/// Corrects a node's `CounterCell` after a client's retry made two nodes apply the same increment.
 ///
-/// The node with the lower ID keeps its copy. See `Documentation/Applications/Retries.md`.
+/// The node with the lower ID keeps its copy and lists it in its cell. The other node writes a
+/// `Cancellation`.
 package struct DuplicateIncrements: Sendable {
-    /// An increment that this node took and has not cancelled, and another node's claim to it.
+    /// An increment that this node applied and has not cancelled, and that `rival` applied too.
     package struct Duplicate: Sendable {
         let increment: Increment
         let life: Life
         let rival: NodeID
         let witness: Cancellation.Witness
 
-        /// Describes a duplicate.
-        ///
         /// - Parameters:
-        ///   - life: The life in which this node took it.
+        ///   - generation: The writer generation in which this node applied it.
         ///   - witness: The state of `rival` that listed it.
         package init(
             _ increment: Increment, in life: Life, rival: NodeID, witness: Cancellation.Witness
@@ -42,10 +41,10 @@ package struct DuplicateIncrements: Sendable {
     /// Plans the corrections.
     ///
     /// - Parameters:
-    ///   - duplicates: In the order in which they were found; an increment may have several rivals.
-    ///   - author: This node, in the life that writes.
+    ///   - duplicates: In the order in which they were found. An increment may have several rivals.
+    ///   - author: This node in its current generation.
     ///   - cells: The live cells of the counter.
-    ///   - isComplete: See `CounterCell.grown`.
+    ///   - isComplete: See `CounterCell.incremented`.
     package init(
         _ duplicates: [Duplicate], of author: Author, among cells: [CounterCell.Written],
         isComplete: Bool
@@ -57,8 +56,8 @@ package struct DuplicateIncrements: Sendable {
         }
         let won = duplicates.filter { seen.insert($0.increment).inserted }
         if lost.contains(where: { !isDeduplicatedByName($0.increment) }) { cancel(lost) }
-        // A refill replays claims that were settled long ago. For a new one of an earlier life, the
-        // rival cancels when it receives the cell that listed it.
+        // Refilling a database replays duplicates that were settled long ago. For a new one of an
+        // earlier generation, the rival cancels when it receives the cell that listed it.
         let unlisted = won.filter { one in
             (isComplete || one.life == author.life) && !own.contains { $0.names(one.increment) }
         }
@@ -80,7 +79,7 @@ package struct DuplicateIncrements: Sendable {
         cells.contains { $0.author.node < author.node && $0.cell.names(increment) }
     }
 
-    /// The name is the same if a restored disk makes this node repeat the correction.
+    /// The ID is deterministic, in case a restored disk makes this node repeat the correction.
     private func mark(_ duplicates: [Duplicate], amount: Int64) -> Increment {
         let name = duplicates.reduce(CounterCell.Transfer.name(of: author.node)) {
             $0 ^ $1.increment.name
@@ -102,8 +101,8 @@ package struct DuplicateIncrements: Sendable {
             deferred.insert(increment)
         }
         let entries = own.flatMap(\.entries)
-        // The same holds for an increment that two lives of this node took: one cancellation would
-        // unlist both copies.
+        // The same holds for an increment that two generations of this node applied: one
+        // cancellation would unlist both copies.
         let duplicates = all.filter { one in
             !frozen.contains { $0.names(one.increment) }
                 && !entries.contains { $0.life != one.life && $0.named.contains(one.increment) }

@@ -2,12 +2,11 @@
 
 package import MeshCore
 
-/// Rights that a server has taken over from a former or released one.
+/// `CounterRights` that a server, the heir, has taken over from one that is gone or whose rights an
+/// operator has released.
 ///
-/// The claim keeps them with their heir if the other server returns. The article `CounterFormat`
-/// has the layout.
+/// The claim keeps them with the heir if the other server returns. See the article `CounterFormat`.
 package struct RightsClaim: Hashable, Sendable {
-    /// The tag of the record extension.
     package static let tag: UInt8 = 139
     /// This many fit into one extension.
     static let countMax: Int = 40

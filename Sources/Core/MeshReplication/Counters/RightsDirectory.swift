@@ -3,10 +3,12 @@
 package import MeshCore
 package import MeshTrust
 
-/// What one server knows about the servers that can hold counter rights.
+/// What one server knows about the servers that can hold rights to decrement bounded counters.
 ///
-/// Rights that their holder cannot use pass to the server with the oldest ticket. Neither a new
-/// server nor a network partition changes which that is, so servers agree without coordination.
+/// Rights that their holder cannot use pass to the server with the oldest enrolment ticket. Neither
+/// a new server nor a network partition changes which that is, so servers agree without
+/// coordination. A *sale* is a decrement that spends rights, and a *share* is all the rights of one
+/// server.
 package struct RightsDirectory: Sendable {
     package struct Server: Hashable, Sendable {
         package enum State: Hashable, Sendable {

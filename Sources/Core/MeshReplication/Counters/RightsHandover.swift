@@ -2,9 +2,10 @@
 
 package import MeshCore
 
-/// Decides, for one moment, which shares this server gives away, accepts or returns.
+/// Decides which shares this server gives away, accepts or returns now.
 ///
-/// See "Handover" in the article `CounterFormat`.
+/// A share is a server's rights to decrement all bounded counters. A server that stops lends it to
+/// another of its site, so that the stock can still be sold. See the article `CounterFormat`.
 package struct RightsHandover: Sendable {
     /// A linked server of this site, or a central one.
     package struct Peer: Sendable {

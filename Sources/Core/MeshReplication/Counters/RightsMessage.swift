@@ -2,22 +2,19 @@
 
 package import MeshCore
 
-/// Asks a server to give some of what it may take from a counter. Layout: the article
-/// `CounterFormat`. The answer is a record of the counter.
+/// Asks a server to transfer some of its rights to decrement a bounded counter.
+///
+/// The response is a new record of the counter. The article `CounterFormat` has the layout.
 package struct RightsMessage: Hashable, Sendable {
-    /// Where the counter lives.
     package let scope: Scope
-    /// The counter.
     package let key: RecordKey
-    /// How much is lacking; more than 0.
+    /// How many rights the requester lacks, at least 1.
     package let amount: Int64
 
-    /// Asks.
     package init(_ scope: Scope, _ key: RecordKey, amount: Int64) {
         (self.scope, self.key, self.amount) = (scope, key, amount)
     }
 
-    /// The fields in order.
     package var encoded: [UInt8] {
         var writer = WireWriter(reserving: 128)
         writer.scope(scope)
@@ -26,7 +23,6 @@ package struct RightsMessage: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes exactly one.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         scope = try reader.scope()
@@ -79,16 +75,13 @@ package struct RoutedRightsMessage: Hashable, Sendable {
     }
 }
 
-/// Another server asks for rights to take from a counter.
+/// A request for rights that this server has received.
 package struct RightsWish: Hashable, Sendable {
-    /// How much, and of what.
     package let message: RightsMessage
-    /// Who is to get them.
     package let receiver: NodeID
     /// The linked peer that the request came from, which may be the receiver.
     package let sender: NodeID
 
-    /// Names a wish.
     package init(_ message: RightsMessage, for receiver: NodeID, via sender: NodeID? = nil) {
         (self.message, self.receiver, self.sender) = (message, receiver, sender ?? receiver)
     }

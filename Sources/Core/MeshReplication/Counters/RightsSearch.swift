@@ -2,7 +2,7 @@
 
 package import MeshCore
 
-/// Decides whom this server asks for counter rights while writes wait for them.
+/// Decides whom this server asks for rights to decrement a bounded counter while writes wait.
 ///
 /// It asks one holder at a time, the near ones and the richest first. If all were asked, all would
 /// give, and their own next sales would wait. The only response is a new cell of the counter.
@@ -17,7 +17,7 @@ package struct RightsSearch: Sendable {
         }
     }
 
-    /// A request that waits.
+    /// A client's write request that waits for rights.
     package struct Want: Sendable {
         package let number: UInt64
         /// What its first refused write lacks.
@@ -69,9 +69,9 @@ package struct RightsSearch: Sendable {
     /// The time for the last holder, if it is at another site.
     private static let farTimeout: Duration = .seconds(1)
     private static let interestPeriod: Duration = .seconds(1)
-    /// Further writes than this are answered at once.
+    /// Writes beyond this limit are completed at once, without rights.
     package static let wantsMax: Int = 4096
-    /// The limit of `Want.further`, which is below that of a link's open requests.
+    /// The limit of `PendingWrite.further`, which is below that of a link's open requests.
     package static let furtherMax: Int = 48
 
     private var waiting: [Waiting] = []

@@ -3,7 +3,7 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// Divides the rights to a site's counters among its servers, so that each can sell on its own.
+/// Divides the rights to decrement a site's counters among its servers, so each can sell alone.
 ///
 /// The shares depend only on the key, the amount and the servers. Two servers that apply the same
 /// addition therefore give the same rights to the same receivers.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Says which servers use the rights of others in one scope. `RightsDirectory` derives it.
+/// Says which servers use the `CounterRights` of others in one scope. `RightsDirectory` derives it.
 ///
-/// Servers are abbreviated as in `CounterCell.Transfer`.
+/// Servers are identified by `CounterCell.Transfer.shortID`.
 package struct RightsSuccession: Hashable, Sendable {
     /// The successor of each server that was replaced or revoked, or has left.
     var successors: [UInt64: UInt64] = [:]

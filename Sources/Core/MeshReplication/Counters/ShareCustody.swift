@@ -2,7 +2,7 @@
 
 package import MeshCore
 
-/// Says who uses a server's share, which is its rights to all counters.
+/// Records who may use a server's share, which is its rights to decrement all bounded counters.
 ///
 /// Only the holder writes the next serial, so a share never has two users. The article
 /// `CounterFormat` has the layout.
@@ -33,7 +33,7 @@ package struct ShareCustody: Hashable, Sendable {
 
     package var isWithOwner: Bool { isAccepted && holder == owner }
 
-    /// Of the records about each share, the one that counts.
+    /// The winning record for each share, by owner.
     package static func latest(of all: [ShareCustody]) -> [NodeID: ShareCustody] {
         Dictionary(all.map { ($0.owner, $0) }) {
             ($0.serial, $0.giver, $0.holder) < ($1.serial, $1.giver, $1.holder) ? $1 : $0

@@ -3,34 +3,30 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// A scope's digest: its logs in a trie by the hash of their authors' names.
+/// A Merkle trie of the logs of one scope, keyed by the hash of each log's author.
 ///
-/// A scope that thirty thousand nodes write to is compared by descent, not by a list of its
-/// logs. The trie is kept: a log that changed costs the few subtrees above it, and a copy costs
-/// nothing, since subtrees are never changed.
+/// Peers compare even a scope with 30,000 writers by descending into the branches that differ. The
+/// trie is persistent: an update rebuilds only the path to one log, and copies share subtrees.
 package struct AuthorTrie: Sendable {
-    /// A subtree with at most this many logs lists them.
+    /// A subtree with at most this many logs is a bucket, which lists them and has no children.
     package static let bucketMax = 32
-    /// Deepest subtree; two authors share this many nibbles of a hash only by chance of 2^-64.
+    /// In nibbles. Two authors share a whole path with a probability of 2^-64.
     package static let depthMax = 16
 
     /// The path to a subtree: nibbles from the root.
     package struct Path: Hashable, Sendable {
-        /// How many nibbles.
         package let depth: Int
-        /// The nibbles, from the highest bits on.
+        /// The nibbles, starting at the most significant bit.
         package let bits: UInt64
 
-        /// The root's path.
         package static let root = Path(depth: 0, bits: 0)
 
-        /// Names a path; the bits below `depth` nibbles are zero.
+        /// The bits after the first `depth` nibbles must be zero.
         package init(depth: Int, bits: UInt64) {
             self.depth = depth
             self.bits = bits
         }
 
-        /// The path of a child.
         package func child(_ nibble: Int) -> Path {
             Path(depth: depth + 1, bits: bits | UInt64(nibble) << UInt64(60 - 4 * depth))
         }
@@ -56,7 +52,6 @@ package struct AuthorTrie: Sendable {
         }
     }
 
-    /// A subtree, never changed once it is made.
     private final class Subtree: Sendable {
         let count: Int
         let hash: Digest
@@ -86,10 +81,8 @@ package struct AuthorTrie: Sendable {
 
     private var top: Subtree?
 
-    /// A scope without logs.
     package init() {}
 
-    /// Builds the trie of a scope's logs.
     package init(_ states: [LogState]) {
         top = Self.build(states.map(Entry.init).sorted { $0.precedes($1) }[...], depth: 0)
     }
@@ -122,16 +115,13 @@ package struct AuthorTrie: Sendable {
 
     // MARK: Changes
 
-    /// How many logs there are.
     package var count: Int { top?.count ?? 0 }
 
-    /// Notes what is known of a log now.
     package mutating func set(_ state: LogState) {
         let entry = Entry(state)
         top = Self.replacing(top, state.author, key: entry.key, by: entry, depth: 0)
     }
 
-    /// Takes a log away.
     package mutating func remove(_ author: Author) {
         top = Self.replacing(top, author, key: Self.key(of: author), by: nil, depth: 0)
     }
@@ -160,7 +150,6 @@ package struct AuthorTrie: Sendable {
 
     // MARK: Reading
 
-    /// What is known of a log; nil if nothing is.
     package func state(of author: Author) -> LogState? {
         let key = Self.key(of: author)
         var subtree = top
@@ -178,7 +167,6 @@ package struct AuthorTrie: Sendable {
     /// The logs below a subtree, in the trie's order.
     package func states(under path: Path) -> [LogState] { entries(path).map(\.state) }
 
-    /// Whether a subtree lists its logs instead of having children.
     package func isBucket(_ path: Path) -> Bool {
         path.depth >= Self.depthMax || find(path).subtree?.isBucket ?? true
     }
@@ -193,10 +181,10 @@ package struct AuthorTrie: Sendable {
     /// The hashes of a subtree's sixteen children.
     package func children(_ path: Path) -> [Digest] { (0..<16).map { hash(path.child($0)) } }
 
-    /// The digest of the scope: equal on two holders when they know the same of every log.
+    /// The scope's digest. It is equal on two servers if all their log states are.
     package var root: Digest { top?.hash ?? .zero }
 
-    /// The subtree at a path, or the bucket above it in which its logs stand.
+    /// Returns the subtree at a path or, with `isExact` false, the bucket above that has its logs.
     private func find(_ path: Path) -> (subtree: Subtree?, isExact: Bool) {
         var subtree = top
         for depth in 0..<path.depth {

@@ -3,21 +3,20 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// The logs of one scope that count in its digest: all but the spent ones.
+/// Maintains the trie that anti-entropy compares for one scope, leaving out spent logs.
 ///
-/// A log is *spent* when nothing lives in it and a seal lists it to its end. Servers that hold it
-/// and servers that have forgotten it are in step. It counts again when one of its records lives
-/// again, or when the seal is cut off. See the article `Lineages`.
+/// A log is *spent* if it has no live records and a lineage summary (see `NodeGenerations`) lists
+/// it to its end. Omitting it keeps servers that have deleted it in sync with those that have not.
+/// It is compared again if one of its records becomes live again, or if a revocation removes the
+/// summary. See the article `Lineages`.
 package struct ComparedLogs: Sendable {
-    /// The logs that count.
     package private(set) var trie: AuthorTrie
     private var spent: [Author: LogState] = [:]
     private var sealed = ScopeLives()
 
-    /// Takes logs of which none is sealed yet.
+    /// Starts without summaries, so no log is spent.
     package init(_ states: [LogState] = []) { trie = AuthorTrie(states) }
 
-    /// Notes what is known of a log now.
     package mutating func set(_ state: LogState) {
         if state.root == .zero, sealed.isSealed(state.author, through: state.frontier) {
             spent[state.author] = state
@@ -28,13 +27,13 @@ package struct ComparedLogs: Sendable {
         }
     }
 
-    /// Notes a seal. Its root is the hash of its header, so two seals of one name differ.
+    /// Adds a summary. Its root is its header's hash, so that forked summaries compare unequal.
     package mutating func set(seal: CommitHeader) {
         trie.set(LogState(author: seal.author, frontier: 1, root: Blake2b.hash(seal.encoded)))
         list(seal.inherits, in: seal.author)
     }
 
-    /// Takes a log or a seal away.
+    /// Removes a log or a summary.
     package mutating func remove(_ author: Author) {
         spent[author] = nil
         trie.remove(author)
@@ -50,10 +49,10 @@ package struct ComparedLogs: Sendable {
         }
     }
 
-    /// How many places of a scope are known: the same whether spent logs are held or forgotten.
+    /// Counts a scope's known sequence numbers. Deleting spent logs does not change the result.
     ///
-    /// - Parameter ends: the last place of each log that is held.
-    /// - Returns: at most `UInt64.max`, whatever peers have signed.
+    /// - Parameter ends: The last dot of each stored log.
+    /// - Returns: The count, saturated at `UInt64.max` because peers control the operands.
     package static func knownCount(ends: [Dot], seals: [CommitHeader]) -> UInt64 {
         let all = ends.filter { !$0.author.life.isSeal } + seals.flatMap(\.inheritedEnds)
         let furthest = Dictionary(all.map { ($0.author, $0.sequence) }, uniquingKeysWith: max)

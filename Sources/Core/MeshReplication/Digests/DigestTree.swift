@@ -3,16 +3,14 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// The Merkle tree over the live records of one author in one scope.
+/// The Merkle tree over the live (not superseded) records of one author in one scope.
 ///
-/// Ordered by sequence, not by key: two sides that were apart differ in the tails, whatever keys
-/// were written. The shape depends on the set alone, so equal sets have equal roots. Real hashes
-/// with distinct prefixes, never XOR or a sum, which a writer who picks records can cancel. See
-/// `Digests`.
+/// It is ordered by sequence number, so after a network partition only the tails differ, whatever
+/// keys were written. Equal sets have equal roots. Nodes use domain-separated hashes, because a
+/// writer could choose records that cancel out in an XOR or a sum. See the article `Digests`.
 package enum DigestTree {
-    /// Sequences of one leaf.
+    /// The number of sequence numbers per leaf.
     package static let leafSpan: UInt64 = 64
-    /// Children of one inner node.
     package static let fanOut: UInt64 = 16
     /// Levels above the leaves that a sequence up to `Dot.sequenceMax` can need.
     package static let levelMax = 14
@@ -36,9 +34,9 @@ package enum DigestTree {
         frontier == 0 ? 0 : leaf(of: frontier) >> UInt64(4 * level)
     }
 
-    /// The hash of a leaf: its index, then the offset and identity of each live record, ascending.
+    /// Hashes a leaf's index and then the offset and hash of each live record, in ascending order.
     ///
-    /// - Returns: zero for a leaf without live records.
+    /// - Returns: Zero for a leaf without live records.
     package static func hash(leaf: UInt64, records: [(offset: UInt8, id: Digest)]) -> Digest {
         if records.isEmpty { return .zero }
         var writer = WireWriter(reserving: 9 + 33 * records.count)
@@ -51,10 +49,10 @@ package enum DigestTree {
         return Blake2b.hash(writer.bytes)
     }
 
-    /// The hash of an inner node from its sixteen children.
+    /// Hashes the sixteen children of an inner node.
     ///
-    /// A node at index 0 whose other children are empty is its first child: so a root does not
-    /// change when the tree grows a level without a live record in it.
+    /// A node at index 0 whose other children are empty has the hash of its first child. The root
+    /// therefore stays the same when the tree gains a level but no live record.
     package static func hash(index: UInt64, children: [Digest]) -> Digest {
         let isLeaning = index == 0 && children.dropFirst().allSatisfy { $0 == .zero }
         if isLeaning { return children.first ?? .zero }
@@ -66,23 +64,21 @@ package enum DigestTree {
     }
 }
 
-/// What a holder knows of one author's log in one scope.
+/// One server's state of one author's log in one scope.
 package struct LogState: Hashable, Sendable {
-    /// Whose log.
     package let author: Author
-    /// Every sequence up to this one is known: live here, or superseded.
+    /// Every record up to this sequence number is either stored here or known to be superseded.
     package let frontier: UInt64
     /// The root of the author's digest tree.
     package let root: Digest
 
-    /// Names a state.
     package init(author: Author, frontier: UInt64, root: Digest) {
         self.author = author
         self.frontier = frontier
         self.root = root
     }
 
-    /// The hash by which two holders compare what they know of the log.
+    /// The hash that anti-entropy compares.
     package var hash: Digest {
         var writer = WireWriter(reserving: 81)
         writer.u8(2)

@@ -2,12 +2,11 @@
 
 package import MeshCore
 
-/// Which sequences of one digest leaf are meant: one bit each.
+/// A subset of the 64 sequence numbers of one `DigestTree` leaf, as a bitmap.
 package struct LeafBits: Hashable, Sendable {
     /// Bit `n` stands for the leaf's first sequence plus `n`.
     package var bits: UInt64
 
-    /// No sequences, or the given ones.
     package init(_ bits: UInt64 = 0) { self.bits = bits }
 
     /// The offsets that are set, ascending.
@@ -28,7 +27,7 @@ package struct LeafBits: Hashable, Sendable {
         }
     }
 
-    /// Reads any of the three, each only where it is the shortest.
+    /// Accepts only the form that `encode` would choose, so that the encoding is canonical.
     package init(from reader: inout WireReader) throws(WireError) {
         let form = try reader.u8()
         switch form {

@@ -2,17 +2,17 @@
 
 /// How durable a write has to be before it is acknowledged.
 package enum AckLevel: Hashable, Sendable {
-    /// On the disk of the server that took it.
+    /// On the disk of the server that accepted it.
     case local
-    /// On the disks of so many servers of its site, itself among them.
+    /// On the disks of this many servers of the site, including the one that accepted it.
     case site(Int)
-    /// On its own disk and that of a server of the centre.
+    /// On the local disk and on that of a central server.
     case central
 
-    /// Most servers of a site that may be asked for.
+    /// The highest count that `site` allows.
     package static let serversMax = 16
 
-    /// The name in requests and answers.
+    /// The name in API requests and responses.
     package var name: String {
         switch self {
         case .local: "local"
@@ -21,7 +21,6 @@ package enum AckLevel: Hashable, Sendable {
         }
     }
 
-    /// Finds a level by its name.
     package init?(name: some StringProtocol) {
         switch name {
         case "local": self = .local
@@ -37,7 +36,7 @@ package enum AckLevel: Hashable, Sendable {
 }
 
 extension AckLevel: Comparable {
-    /// By how much is asked for.
+    /// Orders levels from the weakest to the strongest.
     package static func < (one: AckLevel, other: AckLevel) -> Bool { one.rank < other.rank }
 
     private var rank: Int {

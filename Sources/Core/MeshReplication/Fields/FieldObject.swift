@@ -2,14 +2,11 @@
 
 package import MeshCore
 
-/// JSON objects as lists of members, each value as it stands in its text.
+/// Splits, joins and patches JSON objects, keeping each member's value as its original bytes.
 package enum FieldObject {
-    /// A member: its name, and its value as it stands.
     package typealias Member = (name: [UInt8], value: [UInt8])
 
-    /// The members of an object, checked.
-    ///
-    /// - Throws: for what is no JSON, or no object.
+    /// - Throws: If the text is not a valid JSON object.
     package static func members(of text: [UInt8]) throws(StrictJSON.Failure) -> [Member] {
         var json = try StrictJSON(text)
         var seen = try json.beginObject()
@@ -21,7 +18,6 @@ package enum FieldObject {
         return members
     }
 
-    /// An object with these members, in this order.
     package static func encode(_ members: [Member]) -> [UInt8] {
         var text: [UInt8] = [UInt8(ascii: "{")]
         for (index, member) in members.enumerated() {
@@ -53,11 +49,8 @@ package enum FieldObject {
         text.append(UInt8(ascii: "\""))
     }
 
-    /// A value with a merge patch applied (RFC 7396, §2).
-    ///
-    /// - Parameters:
-    ///   - patch: JSON, checked.
-    ///   - target: JSON, checked; nil where there is none.
+    /// Applies a JSON merge patch (RFC 7396, §2). Both arguments must be valid JSON, except that
+    /// `target` is nil if there is no value yet.
     package static func merge(_ patch: [UInt8], into target: [UInt8]?) -> [UInt8] {
         guard patch.first == UInt8(ascii: "{"), let changes = try? members(of: patch) else {
             return patch
@@ -81,6 +74,5 @@ package enum FieldObject {
         return encode(merged)
     }
 
-    /// Whether a value is JSON's `null`.
     package static func isNull(_ value: [UInt8]) -> Bool { value.elementsEqual("null".utf8) }
 }

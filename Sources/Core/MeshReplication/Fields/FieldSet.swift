@@ -2,25 +2,24 @@
 
 package import MeshCore
 
-/// The fields of a key, of each the version that is shown.
+/// Assembles a JSON object from the separately versioned fields of one key.
 ///
-/// The part without a name is the key as a whole: a value there says that it is, a deletion that it
-/// was deleted. See the article `FieldsFormat`.
+/// A record with an empty field name applies to the whole key: a put says that the object exists,
+/// and a tombstone that it was deleted. See the article `FieldsFormat`.
 package struct FieldSet: Sendable {
-    /// A field of the key.
     package struct Field: Sendable {
-        /// The version that is shown, by its place among the versions.
+        /// The index of the version that reads return.
         package var shown: Int
-        /// Others that live, since their writers had not seen each other.
+        /// The indices of the versions that are concurrent with the winner.
         package var siblings: [Int] = []
     }
 
-    /// The fields by name; the one without a name is the key as a whole.
+    /// Keyed by field name.
     package private(set) var fields: [[UInt8]: Field] = [:]
     private let records: [Record]
 
-    /// Puts live versions together: of each field the one with the greatest stamp is shown, then
-    /// the one with the greatest dot.
+    /// Takes the key's live versions. In each field the greatest timestamp wins, then the greatest
+    /// dot.
     package init(_ versions: [(record: Record, dot: Dot)]) {
         records = versions.map(\.record)
         for (index, version) in versions.enumerated() {
@@ -35,7 +34,7 @@ package struct FieldSet: Sendable {
             } else {
                 field.siblings.append(index)
             }
-            // A field that a renewal merely repeated contradicts nobody.
+            // A field that was only rewritten to renew its time to live is not a conflict.
             if let loser = field.siblings.last, versions[loser].record.isAutomatic {
                 field.siblings.removeLast()
             }
@@ -43,18 +42,18 @@ package struct FieldSet: Sendable {
         }
     }
 
-    /// Whether the key holds a value, be it an object without fields.
+    /// Whether the object exists, even if it has no fields.
     package var holdsValue: Bool {
         fields.values.contains { records[$0.shown].kind == .put }
     }
 
-    /// The value of a field; nil where it has none.
+    /// Returns nil for a missing or deleted field.
     package func value(of name: [UInt8]) -> [UInt8]? {
         guard !name.isEmpty, let field = fields[name] else { return nil }
         return records[field.shown].kind == .put ? records[field.shown].body : nil
     }
 
-    /// The object, its fields in the order of their names.
+    /// The JSON object, with its fields sorted by name.
     package var object: [UInt8] {
         let shown = fields.filter { !$0.key.isEmpty && records[$0.value.shown].kind == .put }
         return FieldObject.encode(

@@ -2,18 +2,17 @@
 
 internal import MeshCore
 
-/// What binds the servers of a mesh in a namespace of fields: the article `FieldsFormat`.
+/// The limits of namespaces that merge JSON objects field by field. See the article `FieldsFormat`.
 package enum FieldSpecification {
-    /// Longest name of a field, in bytes of UTF-8.
+    /// The maximum length of a field's name in UTF-8.
     package static let nameBytesMax = 255
-    /// Deepest nesting of a field's value: one less than an object of fields may have.
+    /// The nesting limit of a field's value. The enclosing object takes one level.
     package static let depthMax = StrictJSON.depthMax - 1
-    /// Most fields of a key that one server lets it have, removed ones that are remembered
-    /// included.
+    /// The most fields that a server lets a write give a key, including tombstones of fields.
     package static let fieldsMax = 512
 
-    /// Whether a record may stand in such a namespace: the key as a whole, which has no value of
-    /// its own, or a field with a value that is JSON.
+    /// Whether a record is valid in such a namespace. A record for the whole key has no body. One
+    /// for a field has a UTF-8 name and, unless it is a tombstone, a JSON body.
     package static func admits(_ record: Record) -> Bool {
         if record.part.isEmpty { return record.body.isEmpty }
         guard String(validating: record.part, as: UTF8.self) != nil else { return false }

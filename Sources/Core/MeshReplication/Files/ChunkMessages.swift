@@ -6,7 +6,7 @@ extension CommitsMessage {
     /// A smaller part of a file travels like any other record.
     package static let chunkBytesMin: Int = 16 << 10
 
-    /// Whether it has a part of a file, and so yields to other commits.
+    /// Whether the message has a file chunk, and is therefore sent after other commits.
     package var hasFileChunk: Bool {
         commits.contains { commit in
             commit.records.contains { bytes in

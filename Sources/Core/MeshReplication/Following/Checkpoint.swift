@@ -3,25 +3,22 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// How far a follower of the change feed was told of each log: by this another server goes on for
-/// it without a gap.
+/// A change-feed consumer's progress in each log, with which another server can resume the feed.
 ///
-/// A position of the feed means something to one server alone, while a log is the same on all.
-/// Layout and rules: the article `Checkpoints`.
+/// A feed position is valid at only one server, whereas the sequence numbers of a log are the same
+/// everywhere. The article `Checkpoints` has the layout and the rules.
 package struct Checkpoint: Hashable, Sendable {
-    /// Longest encoded checkpoint, in bytes: as text it fits a field of a request.
+    /// The size limit, chosen so that the text form fits in a field of an HTTP request.
     package static let byteCountMax = 4096
-    /// Most scopes that one is about.
     package static let scopesMax = 64
 
-    /// How far a follower was told of a log.
+    /// How much of one log the consumer has received.
     package struct Told: Hashable, Sendable {
-        /// Every record up to here that lived was told.
+        /// Every live record up to this sequence number was delivered.
         package let through: UInt64
-        /// The first bytes of the name of the commit that holds this place; 0 if it is not known.
+        /// A prefix of the hash of the commit that contains `through`, or 0 if it is unknown.
         package let commit: UInt64
 
-        /// Names a place of a log.
         package init(through: UInt64, commit: Digest?) {
             self.through = through
             self.commit = commit.map(Checkpoint.short) ?? 0
@@ -32,29 +29,26 @@ package struct Checkpoint: Hashable, Sendable {
         }
     }
 
-    /// The first bytes of a hash of the server that told it.
+    /// A short hash of the server that issued the checkpoint.
     private let server: UInt64
-    /// By scope and author; an author is the first bytes of a hash.
+    /// The logs that are listed individually, by scope and short hash of the author.
     private var logs: [Scope: [UInt64: Told]] = [:]
-    /// Logs that are not named: a power of two of parts for each scope that has some.
+    /// The remaining logs, in compact form. Each scope's number of parts is a power of two.
     private var rest: [Scope: [Part]] = [:]
-    /// Goes into the sums of parts.
+    /// Salts the checksums in `summaries`.
     private var salt: UInt64 = 0
 
-    /// A follower that was told of nothing yet, by a server.
     package init(by server: NodeID) { self.server = Self.short(server) }
 
-    /// Whether a server said it.
     package func isBy(_ server: NodeID) -> Bool { self.server == Self.short(server) }
 
-    /// Notes how far a log was told.
     package mutating func note(_ told: Told, of log: LogName) {
         logs[log.scope, default: [:]][Self.short(log.author)] = told
     }
 
-    /// The same, with some logs that were told to their ends summed up instead of named.
+    /// Replaces the entries of some completely delivered logs with checksums.
     ///
-    /// - Parameter salt: by chance.
+    /// - Parameter salt: A random number.
     package func summing(_ ended: some Sequence<LogName>, salt: UInt64) -> Checkpoint {
         var short = self
         short.salt = salt
@@ -72,12 +66,12 @@ package struct Checkpoint: Hashable, Sendable {
         return short
     }
 
-    /// The same with all logs named, by those that a server has.
+    /// Reverses `compacting` by matching the checksums against this server's logs.
     ///
     /// - Parameters:
-    ///   - here: the ends of logs of which the server has all.
-    ///   - scopes: those that the follower is shown now; of others nothing is kept.
-    /// - Returns: nil where it has not all that was told, or much more.
+    ///   - localEnds: The ends of the logs that this server has in full.
+    ///   - scopes: Whether the consumer still reads a scope. Other scopes' checksums are dropped.
+    /// - Returns: Nil if this server lacks one of the logs, or has too many others.
     package func naming(
         by here: [LogName: Told], in scopes: (Scope) -> Bool
     ) -> Checkpoint? {
@@ -99,13 +93,13 @@ package struct Checkpoint: Hashable, Sendable {
         return whole
     }
 
-    /// How many logs of each scope the follower was told of, of those that are named.
+    /// The number of individually listed logs in each scope.
     package var counts: [Scope: Int] { logs.mapValues(\.count) }
 
-    /// How far the follower was told of a log; nil for one of which it was told nothing.
+    /// Returns nil for a log that is not listed.
     package func told(of log: LogName) -> Told? { logs[log.scope]?[Self.short(log.author)] }
 
-    /// Whether the follower was told of a place.
+    /// Whether the consumer's progress includes a version.
     package func covers(_ dot: Dot, in scope: Scope) -> Bool {
         dot.sequence
             <= told(of: LogName(scope: scope, author: dot.author))?.through ?? 0
@@ -123,9 +117,7 @@ package struct Checkpoint: Hashable, Sendable {
         return short(Blake2b.hash(writer.bytes))
     }
 
-    // MARK: Bytes
-
-    /// The checkpoint as bytes; nil where they are more than a follower can carry.
+    /// Nil if the checkpoint exceeds a limit.
     package var encoded: [UInt8]? {
         let scopes = Set(logs.keys).union(rest.keys).sorted()
         guard scopes.count <= Self.scopesMax else { return nil }
@@ -146,7 +138,7 @@ package struct Checkpoint: Hashable, Sendable {
             let parts = rest[scope] ?? []
             writer.count(parts.count)
             for part in parts {
-                // Who wants to can begin lives that all fall into one.
+                // A hostile node can choose generations that all fall into the same part.
                 guard part.count <= Part.logsMax else { return nil }
                 writer.u8(UInt8(part.count))
                 if part.count > 0 { writer.u48(part.sum) }
@@ -157,7 +149,6 @@ package struct Checkpoint: Hashable, Sendable {
         return writer.bytes.count > Self.byteCountMax ? nil : writer.bytes
     }
 
-    /// Decodes a checkpoint that a follower brought.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         guard bytes.count <= Self.byteCountMax else {
             throw .tooLong("checkpoint", bytes.count, limit: Self.byteCountMax)

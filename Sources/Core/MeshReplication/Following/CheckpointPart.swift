@@ -4,21 +4,19 @@ internal import MeshCore
 internal import MeshCrypto
 
 extension Checkpoint {
-    /// Some logs of a scope that were told to their ends, by how many they are and a sum over them.
+    /// A hash bucket of completely delivered logs, represented by their count and a checksum.
     ///
-    /// A log is 19 bytes where it is named, and a follower can carry 200. So of many only those are
-    /// named that may go on. The others stand still, and the next server has them too: it finds out
-    /// by the sum, also where it has a few more.
+    /// Listing a log takes 19 bytes, so a checkpoint can list about 200. Beyond that, it lists only
+    /// those that may still grow. The next server has the others too, and identifies them by the
+    /// checksum, even if it has a few more.
     struct Part: Hashable, Sendable {
-        /// Logs of one part, at most: a server looks which of its own are meant.
+        /// Bounds the subset search in `pick`.
         static let logsMax = 64
-        /// Most parts of a scope.
         static let countMax = 1024
         private static let sumMask: UInt64 = (1 << 48) - 1
 
-        /// How many logs.
         let count: Int
-        /// The sum of the first 48 bits of a hash of each, in 48 bits.
+        /// The sum of the logs' salted 48-bit hashes, modulo 2^48.
         let sum: UInt64
 
         init(count: Int, sum: UInt64) {
@@ -26,23 +24,21 @@ extension Checkpoint {
             self.sum = sum & Self.sumMask
         }
 
-        /// Sums up logs.
-        ///
-        /// - Parameter salt: by chance, so that nobody makes up logs whose sum is that of others.
+        /// - Parameter salt: A random number, so that nobody can craft logs whose sums collide.
         init(of logs: some Collection<(author: UInt64, told: Told)>, salt: UInt64) {
             self.init(count: logs.count, sum: logs.reduce(0) { $0 &+ Self.hash($1, salt) })
         }
 
-        /// In how many parts so many logs are shared out.
+        /// The number of parts to use for a number of logs.
         static func parts(for logs: Int) -> Int {
             var parts = 1
             while parts < countMax, parts * 16 < logs { parts *= 2 }
             return parts
         }
 
-        /// The part of a log by the first bits of its author's hash.
+        /// Assigns a log to a part by the leading bits of its author's hash.
         static func index(of author: UInt64, among parts: Int) -> Int {
-            // A power of two: one part is all.
+            // `parts` is a power of two.
             parts == 1 ? 0 : Int(author >> UInt64(64 - parts.trailingZeroBitCount))
         }
 
@@ -55,13 +51,14 @@ extension Checkpoint {
             return Blake2b.hash(writer.bytes).array.prefix(6).reduce(0) { $0 << 8 | UInt64($1) }
         }
 
-        /// Which of the logs that a server has were meant; nil where that cannot be found out.
+        /// Finds the subset of a server's logs that matches this part. Returns nil if the search
+        /// fails.
         func pick(
             from logs: [(author: UInt64, told: Told)], salt: UInt64
         ) -> [(author: UInt64, told: Told)]? {
             if count == 0 { return [] }
             let surplus = logs.count - count
-            // Some 40,000 ways at most to leave that many out.
+            // This limits the search to about 40,000 subsets.
             let surplusMax = logs.count <= Self.logsMax / 2 ? 4 : 3
             guard logs.count <= Self.logsMax, (0...surplusMax).contains(surplus) else {
                 return nil
@@ -72,7 +69,7 @@ extension Checkpoint {
             return logs.indices.filter { !others.contains($0) }.map { logs[$0] }
         }
 
-        /// So many places whose hashes have a sum.
+        /// Returns the indices of `count` hashes that add up to `sum`.
         private static func find(
             _ count: Int, of hashes: ArraySlice<UInt64>, with sum: UInt64
         ) -> [Int]? {

@@ -2,7 +2,7 @@
 
 package import MeshCore
 
-/// A set of records of one scope, stored as ranges of each log.
+/// A set of dots (author and sequence number) of one scope, stored as ranges for each log.
 package struct DotSet: Hashable, Sendable {
     /// No log has an empty set.
     package private(set) var logs: [Author: SequenceSet]

@@ -10,11 +10,8 @@ package import MeshTrust
 package struct Erasure: Hashable, Sendable {
     /// The built-in namespace of erasures.
     package static let namespace = "_erasures"
-    /// The media type of an erasure's record.
     package static let contentType = "application/vnd.mesh.erasure"
-    /// The most targets of one erasure.
     package static let targetsMax = 1000
-    /// The most places of one erasure.
     package static let placesMax = 512
     private static let byteCountMax = 60_000
 
@@ -24,7 +21,6 @@ package struct Erasure: Hashable, Sendable {
         package let prefixLength: Int?
         package let hash: Digest
 
-        /// One key.
         package init(key: RecordKey, in scope: Scope, mesh: MeshID) {
             (prefixLength, hash) = (nil, Self.hash(key.utf8[...], in: scope, mesh: mesh))
         }
@@ -59,13 +55,11 @@ package struct Erasure: Hashable, Sendable {
         }
     }
 
-    /// The scope of the keys.
     package let scope: Scope
-    /// Versions stamped up to this time, in milliseconds since 1970, are erased.
+    /// Versions with timestamps up to this time, in milliseconds since 1970, are erased.
     package let before: UInt64
-    /// The keys.
     package let targets: [Target]
-    /// Versions up to these places are erased whatever their stamps, since a clock may be ahead.
+    /// Versions up to these dots are erased whatever their timestamps, since a clock may be ahead.
     package let places: Context
     /// The signed bytes.
     package let body: [UInt8]
@@ -152,7 +146,7 @@ package struct Erasure: Hashable, Sendable {
         return key
     }
 
-    /// Whether its key is current, or it was honoured when the key was retired.
+    /// Whether its signing key is current, or it was put on the allowlist when the key was retired.
     package func stands(under root: RootDocument) -> Bool {
         root.standing(of: signer, as: .enrol, of: body, for: .erasure) == .good
     }

@@ -7,7 +7,7 @@ internal import MeshCrypto
 ///
 /// Layout: the article `SiteRecords`.
 package struct ErasureReceipt: Hashable, Sendable {
-    /// How far the server could go.
+    /// How thoroughly the server could erase the data.
     package enum Outcome: UInt8, Sendable {
         /// The bytes have left its files.
         case scrubbed = 1
@@ -17,13 +17,11 @@ package struct ErasureReceipt: Hashable, Sendable {
         case backupRemains
     }
 
-    /// The most erasures that are named. A hash stands for the older ones.
+    /// How many erasures are listed by ID. One hash covers the older ones.
     package static let namedMax = 16
     private static let idByteCount = 16
-    /// The media type of its record.
     package static let contentType = "application/vnd.mesh.erasure-receipt"
 
-    /// How far the server could go.
     package let outcome: Outcome
     private let olderHash: Digest
     private let newest: [String]
@@ -51,7 +49,6 @@ package struct ErasureReceipt: Hashable, Sendable {
         Blake2b.hash(erasures.flatMap { Hex.decode($0) ?? [] })
     }
 
-    /// The body of its record.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         writer.u8(1)
@@ -62,7 +59,6 @@ package struct ErasureReceipt: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes the body of a record.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         guard try reader.u8() == 1 else { throw .invalid("receipt version") }

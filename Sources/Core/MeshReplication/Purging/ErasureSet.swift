@@ -18,7 +18,6 @@ package struct ErasureSet: Sendable {
     /// The erasures, in the order of `ids`.
     package let all: [Erasure]
 
-    /// Indexes erasures of `scope`.
     package init(_ erasures: [Erasure], of scope: Scope, mesh: MeshID) {
         (self.scope, self.mesh) = (scope, mesh)
         let sorted: [(key: String, value: Erasure)] =
@@ -76,13 +75,13 @@ package struct ErasureSet: Sendable {
             proof: commit.proof.dropping(dropped), records: rest)
     }
 
-    /// The time and the places up to which a key's versions are erased.
+    /// The time and the dots up to which a key's versions are erased.
     package func bounds(of key: RecordKey) -> (before: UInt64, places: [Dot]) {
         let all: [Reach] = matches(key)
         return (all.map(\.before).max() ?? 0, all.flatMap(\.places))
     }
 
-    /// The lowest stamp that a new version of a key needs to survive; nil if it was never erased.
+    /// The lowest timestamp with which a new version survives; nil if the key was never erased.
     package func firstStamp(of key: RecordKey) -> HybridTime? {
         matches(key).map(\.before).max().map { HybridTime(($0 + 1) << 16) }
     }

@@ -9,7 +9,6 @@ package import MeshCore
 package struct PurgeList: Hashable, Sendable {
     /// The built-in namespace of lists.
     package static let namespace = "_ended"
-    /// The media type of a list's record.
     package static let contentType = "application/vnd.mesh.purge-list"
     /// How many consecutive sequence numbers of a log one list covers.
     package static let span: UInt64 = 16_384
@@ -17,13 +16,12 @@ package struct PurgeList: Hashable, Sendable {
     /// The extra segment hides these lists from release 0.2.0.
     private static let misdatedPart: String = "0/misdated"
 
-    /// The listed sequence numbers of one node, by life.
+    /// The listed sequence numbers of one node, by writer generation.
     package private(set) var logs: [Life: SequenceSet] = [:]
     /// How many records of the scope the signer knew. A server that knows fewer may lack the
     /// successors of listed versions.
     package var knownCount: UInt64 = 0
 
-    /// An empty list.
     package init() {}
 
     /// Where the lists of a scope are stored.
@@ -72,12 +70,10 @@ package struct PurgeList: Hashable, Sendable {
         }
     }
 
-    /// Adds sequence numbers of a log.
     package mutating func add(_ set: SequenceSet, of life: Life) {
         if !set.ranges.isEmpty { logs[life] = logs[life]?.union(set) ?? set }
     }
 
-    /// The body of the list's record.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         writer.u8(1)
@@ -90,7 +86,6 @@ package struct PurgeList: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes the body of a list's record.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         guard try reader.u8() == 1 else { throw .invalid("purge list version") }

@@ -36,7 +36,6 @@ package enum Retention: Hashable, Sendable {
         }
     }
 
-    /// The period, if there is one.
     package var period: RetentionPeriod? {
         if case .period(let period) = self { period } else { nil }
     }
@@ -74,6 +73,5 @@ package struct RetentionPeriod: Hashable, Sendable, LosslessStringConvertible {
         return "\(seconds / unit.seconds)\(unit.suffix)"
     }
 
-    /// The period as a duration.
     package var duration: Duration { .seconds(seconds) }
 }

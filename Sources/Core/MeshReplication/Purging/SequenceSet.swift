@@ -15,7 +15,6 @@ package struct SequenceSet: Hashable, Sendable {
     /// The highest member, or 0.
     package var last: UInt64 { ranges.last?.upperBound ?? 0 }
 
-    /// Whether a sequence number is a member.
     package func contains(_ sequence: UInt64) -> Bool {
         var (low, high) = (0, ranges.count)
         while low < high {
@@ -33,12 +32,10 @@ package struct SequenceSet: Hashable, Sendable {
         ranges[ranges.count - 1] = previous.lowerBound...max(last, range.upperBound)
     }
 
-    /// The members of either set.
     package func union(_ other: SequenceSet) -> SequenceSet {
         other.ranges.isEmpty || other == self ? self : SequenceSet(ranges + other.ranges)
     }
 
-    /// The members that the other set lacks.
     package func subtracting(_ other: SequenceSet) -> SequenceSet {
         var result = SequenceSet()
         var holes: ArraySlice<ClosedRange<UInt64>> = other.ranges[...]

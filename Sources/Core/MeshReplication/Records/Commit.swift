@@ -3,18 +3,19 @@
 package import MeshCore
 package import MeshCrypto
 
-/// A commit with the records of it that its holder has, and the proof that they belong to it.
+/// A signed batch of records, or the subset of them that a server still has.
+///
+/// Superseded records may be dropped. A Merkle proof ties the remaining ones to the signed header.
 package struct Commit: Hashable, Sendable {
-    /// What was signed.
     package let header: CommitHeader
     /// The author's signature over the header.
     package let signature: Signature
-    /// Which records are here, and the hashes that stand for the others.
+    /// Says which records are present, and has the hashes that replace the others.
     package let proof: CommitProof
-    /// The encoded records that are here, in order.
+    /// The encoded records that are present, in order.
     package let records: [[UInt8]]
 
-    /// Joins the pieces; there are as many records as the proof says are present.
+    /// - Precondition: `records` has one element for each leaf that is present in `proof`.
     package init(
         header: CommitHeader, signature: Signature, proof: CommitProof, records: [[UInt8]]
     ) {
@@ -25,7 +26,7 @@ package struct Commit: Hashable, Sendable {
         self.records = records
     }
 
-    /// Signs a commit of all its records.
+    /// Creates and signs a complete commit. `ids` are the hashes of `records`.
     package init(
         signing records: [[UInt8]], ids: [Digest], scope: Scope, author: Author, first: UInt64,
         previous: Digest, policy: PolicyID, inherits: [Inheritance] = [], key: SigningKey,
@@ -39,10 +40,9 @@ package struct Commit: Hashable, Sendable {
             proof: CommitProof(allPresent: records.count), records: records)
     }
 
-    /// The sequences of the records that are here, in order.
     package var sequences: [UInt64] { proof.presentOffsets.map { header.sequence(at: $0) } }
 
-    /// The commit with the records of both; nil if they are not parts of one, or malformed.
+    /// Merges two subsets of one commit. Returns nil if the headers differ or a proof is malformed.
     package func uniting(_ other: Commit) -> Commit? {
         guard other.header == header, let proof = proof.merging(other.proof) else { return nil }
         var all = Dictionary(uniqueKeysWithValues: zip(other.proof.presentOffsets, other.records))
@@ -52,7 +52,7 @@ package struct Commit: Hashable, Sendable {
             records: proof.presentOffsets.compactMap { all[$0] })
     }
 
-    /// Appends the commit as it stands alone: the authors that its contexts name, then itself.
+    /// Encodes the commit outside a message, preceded by its own `AuthorTable`.
     package func encode(to writer: inout WireWriter) {
         var table = AuthorTable()
         var body = WireWriter()
@@ -66,12 +66,12 @@ package struct Commit: Hashable, Sendable {
         writer.append(signature.bytes)
         proof.encode(to: &writer)
         for record in records {
-            // What is not a record is nothing that anybody here has signed or stored.
+            // Compacting fails only for a malformed record, which is never signed or stored here.
             writer.long((try? Record.compacted(record, &table)) ?? record)
         }
     }
 
-    /// Decodes a commit that stands alone; nothing is verified yet.
+    /// Decodes a commit that has its own `AuthorTable`, without verifying it.
     package init(from reader: inout WireReader) throws(WireError) {
         var table = try AuthorTable(from: &reader)
         var room = SyncSpecification.expandedBytesMax
@@ -79,7 +79,7 @@ package struct Commit: Hashable, Sendable {
         try table.finish()
     }
 
-    /// - Parameter room: bytes that the records may still take once their authors are written out.
+    /// - Parameter bytesLeft: The remaining budget for the records in their expanded form.
     init(
         from reader: inout WireReader, _ table: inout AuthorTable, room: inout Int
     ) throws(WireError) {
@@ -101,7 +101,7 @@ package struct Commit: Hashable, Sendable {
         self.records = records
     }
 
-    /// The identities of the present records if the proof leads to the signed root; nil if not.
+    /// Returns the hashes of the present records, or nil if they do not match the signed root.
     package func verifiedIDs(in mesh: MeshID) -> [Digest]? {
         let ids = records.map { Record.id(of: $0, in: mesh) }
         return proof.root(present: ids) == header.root ? ids : nil

@@ -3,40 +3,35 @@
 package import MeshCore
 package import MeshCrypto
 
-/// The signed head of a commit: a run of records that one author wrote to one scope at once.
+/// The signed header of a commit: consecutive records that one author wrote to one scope at once.
 ///
-/// One signature stands for up to 1,024 records, and each commit names the one before it, so an
-/// author's log is a hash chain. Layout: the article `CommitFormat`.
+/// An author is a node in one writer generation, and has one log per scope. One signature covers up
+/// to 1,024 records. Each header has the hash of the previous one, so a log is a hash chain. The
+/// article `CommitFormat` has the layout.
 package struct CommitHeader: Hashable, Sendable {
-    /// Most records of one commit.
     package static let recordsMax = 1024
-    /// Most bytes of a commit's encoded records, with four for the length of each.
+    /// The size limit of a commit's encoded records, including a 4-byte length for each.
     package static let recordBytesMax = 960 * 1024
-    /// Most earlier lives that the first commit of a log inherits.
+    /// The maximum number of generations in `inherits`.
     package static let inheritsMax = 64
-    /// Longest encoded header, in bytes.
     package static let byteCountMax = 20 * 1024
 
-    /// Where the records live.
     package let scope: Scope
-    /// Who wrote them.
     package let author: Author
-    /// The sequence of the first record.
+    /// The sequence number of the first record.
     package let first: UInt64
-    /// How many records there are.
     package let count: Int
-    /// The identity of the author's commit before this one in the scope; zero for the first.
+    /// The hash of the previous commit of the log, or zero for the first.
     package let previous: Digest
-    /// The root of the Merkle tree over the records' identities.
+    /// The root of the Merkle tree over the records' hashes.
     package let root: Digest
-    /// The policy under which the records were written; zero in namespaces of the mesh itself.
+    /// The policy under which the records were written. It is zero in built-in namespaces.
     package let policy: PolicyID
-    /// In the first commit of a log: the lineage of its life, the oldest life first.
+    /// The node's earlier generations that this one continues, oldest first. Only the first commit
+    /// of a log lists them. See `NodeGenerations`.
     package let inherits: [Inheritance]
-    /// What later versions add.
     package let extensions: Extensions
 
-    /// Fills in a header.
     package init(
         scope: Scope, author: Author, first: UInt64, count: Int, previous: Digest, root: Digest,
         policy: PolicyID, inherits: [Inheritance] = [], extensions: Extensions = .none
@@ -52,22 +47,19 @@ package struct CommitHeader: Hashable, Sendable {
         self.extensions = extensions
     }
 
-    /// The sequence of the last record.
     package var last: UInt64 { first + UInt64(count) - 1 }
 
-    /// The sequences of its records.
     package var range: ClosedRange<UInt64> { first...last }
 
-    /// The sequence of one of its records, which count from 0.
+    /// The sequence number of the record at a zero-based offset.
     package func sequence(at offset: Int) -> UInt64 {
         // Bounded: a header is decoded only if its last sequence is at most 2^62.
         first + UInt64(offset)
     }
 
-    /// Which of its records has a sequence. For another sequence it is the offset of no record.
+    /// The inverse of `sequence(at:)`. The result is out of bounds for a sequence outside `range`.
     package func offset(of sequence: UInt64) -> Int { Int(clamping: sequence &- first) }
 
-    /// The log that it is part of.
     package var log: LogName { LogName(scope: scope, author: author) }
 
     /// The canonical bytes, which are signed.
@@ -89,7 +81,6 @@ package struct CommitHeader: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes exactly one header.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         scope = try reader.scope()
@@ -127,7 +118,10 @@ package struct CommitHeader: Hashable, Sendable {
         if author.life.isSeal, last != 1 || root != .zero { throw .invalid("a seal with records") }
     }
 
-    /// The only commit of a seal. Two copies of a node that seal the same sign the same.
+    /// Creates the only commit of a lineage summary, which has no records.
+    ///
+    /// It is deterministic, so two copies of a node that summarise one lineage sign the same
+    /// header.
     package init(sealing lineage: [Inheritance], of node: NodeID, in scope: Scope, policy: PolicyID)
     {
         var writer = WireWriter()
@@ -142,19 +136,19 @@ package struct CommitHeader: Hashable, Sendable {
             previous: .zero, root: .zero, policy: policy, inherits: lineage)
     }
 
-    /// The last place of each life that it inherits.
+    /// The last inherited record of each generation in `inherits`.
     package var inheritedEnds: [Dot] {
         inherits.map { Dot(author: Author(node: author.node, life: $0.life), sequence: $0.through) }
     }
 
-    /// The commit's name: the hash of what is signed.
+    /// The hash of the signed bytes, which identifies the commit.
     package func id(in mesh: MeshID) -> Digest {
         Blake2b.hash(SigningContext.commit.message(mesh: mesh, body: encoded))
     }
 
-    /// Whether no one machine has written both: they overlap, or follow each other unchained.
+    /// Whether two headers prove a fork: they overlap, or are adjacent but not chained.
     ///
-    /// - Parameter other: a header of the same log.
+    /// - Parameter other: A header of the same log.
     package func contradicts(_ other: CommitHeader, in mesh: MeshID) -> Bool {
         if self == other { return false }
         if range.overlaps(other.range) { return true }
@@ -162,13 +156,13 @@ package struct CommitHeader: Hashable, Sendable {
         return one.last + 1 == next.first && next.previous != one.id(in: mesh)
     }
 
-    /// Whether a signature over the header is its author's.
+    /// Checks that the author's key is valid and has made the signature.
     package func isSigned(_ signature: Signature, in mesh: MeshID) -> Bool {
         VerifyingKey(author.node).isValid && isSignedByMember(signature, in: mesh)
     }
 
-    /// The same, where a certificate of the author is known: his key was looked at with it, and to
-    /// look at it again would cost as much as the signature itself.
+    /// Like `isSigned`, for an author whose key was already validated with its certificate.
+    /// Validating it again would cost as much as checking the signature.
     package func isSignedByMember(_ signature: Signature, in mesh: MeshID) -> Bool {
         VerifyingKey(author.node).verify(signature, of: encoded, for: .commit, in: mesh)
     }

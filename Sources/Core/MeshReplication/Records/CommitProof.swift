@@ -3,18 +3,17 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// Which leaves of a commit's Merkle tree are here, and one hash for each largest part that is not.
+/// A Merkle proof that a subset of records belongs to a commit.
 ///
-/// A record whose neighbours were superseded and dropped still proves its place: an absent subtree
-/// costs one hash, however many records it held. The tree's shape is that of RFC 6962: the left
-/// half of `n` leaves is the largest power of two below `n`. A leaf is a record's identity.
+/// It has one hash for each maximal absent subtree, so records stay verifiable after others of
+/// their commit have been dropped. The leaves are record hashes. The tree has the shape of RFC
+/// 6962: the left subtree of `n` leaves has the largest power of two below `n`.
 package struct CommitProof: Hashable, Sendable {
-    /// For each leaf, whether its record is here.
+    /// For each leaf, whether its record is present.
     package private(set) var present: [Bool]
     /// Hashes of the largest absent subtrees, from left to right.
     package private(set) var absent: [Digest]
 
-    /// A commit with all its records.
     package init(allPresent count: Int) {
         present = [Bool](repeating: true, count: count)
         absent = []
@@ -25,16 +24,12 @@ package struct CommitProof: Hashable, Sendable {
         self.absent = absent
     }
 
-    /// How many records are here.
     package var presentCount: Int { present.count(where: { $0 }) }
 
-    /// The leaves whose records are here, ascending.
     package var presentOffsets: [Int] { present.indices.filter { present[$0] } }
 
-    /// Whether nothing of the commit is left.
     package var isEmpty: Bool { !present.contains(true) }
 
-    /// The root over all the leaves.
     package static func root(of ids: [Digest]) -> Digest {
         CommitProof(allPresent: ids.count).root(present: ids) ?? .zero
     }
@@ -51,9 +46,9 @@ package struct CommitProof: Hashable, Sendable {
         1 << (Int.bitWidth - 1 - (count - 1).leadingZeroBitCount)
     }
 
-    /// The root that the present records' identities and the absent hashes lead to.
+    /// Computes the root from the hashes of the present records and of the absent subtrees.
     ///
-    /// - Returns: nil if there are too few or too many of either.
+    /// - Returns: Nil if there are too few or too many of either.
     package func root(present ids: [Digest]) -> Digest? {
         var ids = ids[...]
         var hashes = absent[...]
@@ -76,7 +71,7 @@ package struct CommitProof: Hashable, Sendable {
         return Self.join(first, second)
     }
 
-    /// How many leaves before each one are present; one entry more than there are leaves.
+    /// Prefix sums: element `i` is the number of present leaves before leaf `i`.
     private func presentBefore() -> [Int] {
         var counts = [0]
         counts.reserveCapacity(present.count + 1)
@@ -88,9 +83,9 @@ package struct CommitProof: Hashable, Sendable {
         return counts
     }
 
-    /// The proof after some records were dropped.
+    /// Returns the proof without some records.
     ///
-    /// - Parameter dropped: identities of records that are present, by leaf.
+    /// - Parameter dropped: The hashes of those records, by leaf. They must be present.
     package func dropping(_ dropped: [Int: Digest]) -> CommitProof {
         var result = CommitProof(present: present, absent: [])
         for offset in dropped.keys { result.present[offset] = false }
@@ -103,7 +98,8 @@ package struct CommitProof: Hashable, Sendable {
         return result
     }
 
-    /// Returns the hash of a subtree that is now absent as a whole, or keeps the hashes below it.
+    /// Returns the subtree's hash if all its leaves are now absent. Otherwise adds the hashes of
+    /// its absent parts to `absent` and returns nil.
     private mutating func collect(
         _ low: Int, _ count: Int, before: [Int], dropped: [Int: Digest],
         hashes: inout ArraySlice<Digest>
@@ -124,8 +120,7 @@ package struct CommitProof: Hashable, Sendable {
         return nil
     }
 
-    /// The proof for the records of both, which are parts of one commit; nil if either is
-    /// malformed.
+    /// The union of two proofs of the same commit, or nil if either is malformed.
     package func merging(_ other: CommitProof) -> CommitProof? {
         guard present.count == other.present.count else { return nil }
         var known = Subtrees()
@@ -151,7 +146,7 @@ package struct CommitProof: Hashable, Sendable {
             && fill(low + left, count - left, before: before, known: known)
     }
 
-    /// The absent subtrees of some proofs, by place.
+    /// The hashes of absent subtrees, by the leaves that they span.
     private struct Subtrees {
         struct Place: Hashable {
             let low: Int
@@ -189,7 +184,6 @@ package struct CommitProof: Hashable, Sendable {
         for hash in absent { writer.append(hash) }
     }
 
-    /// The proof alone, as it is stored.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         encode(to: &writer)
@@ -213,7 +207,7 @@ package struct CommitProof: Hashable, Sendable {
 }
 
 extension CommitProof {
-    /// The proof of a commit of which nothing is here: its root alone.
+    /// Creates a proof without any records, which consists of the root alone.
     package init(noneOf header: CommitHeader) {
         self.init(
             present: [Bool](repeating: false, count: header.count), absent: [header.root])

@@ -2,25 +2,23 @@
 
 package import MeshCore
 
-/// What a record supersedes: the places up to which its writer had seen the key's versions.
+/// A record's causal context: the version vector of the versions of its key that it supersedes.
 ///
-/// An entry covers its own log up to it, and what its life had inherited (`Lives`). There is one
-/// entry a life. What the writer's own life had behind it goes without saying; of other nodes each
-/// life is named that a replaced version names or is of, so that no entry hangs on another, which a
-/// revocation may cut off.
+/// An entry covers its log up to a sequence number, and also what that log's writer generation
+/// inherited (see `NodeGenerations`). The writer's own history is implied and not listed. For other
+/// nodes, every generation in a replaced version's dot or context gets its own entry. No entry
+/// therefore depends on another one, which a revocation could invalidate.
 package struct Context: Hashable, Sendable {
-    /// Most entries of one context.
     package static let entriesMax = 4096
 
-    /// The places, one a life, ascending by author.
+    /// One dot per author, sorted by author.
     package let dots: [Dot]
 
-    /// Covers nothing.
     package static let empty = Context(ascending: [])
 
     private init(ascending dots: [Dot]) { self.dots = dots }
 
-    /// Takes the places that were seen; of one log the highest counts.
+    /// Keeps the highest dot of each author.
     package init(_ seen: [Dot]) {
         var highest: [Author: UInt64] = [:]
         for dot in seen { highest[dot.author] = max(highest[dot.author] ?? 0, dot.sequence) }
@@ -32,14 +30,14 @@ package struct Context: Hashable, Sendable {
         dots.contains { lives.reaches($0, dot) }
     }
 
-    /// The context with at most `entriesMax` entries.
+    /// Limits the context to `entriesMax` entries.
     ///
-    /// - Parameter keeping: places that stay first: the versions that the writer replaces. Where
-    ///   even those are too many the last of them are left out, and replaced by the next write.
+    /// - Parameter keeping: The versions that the write replaces, which have priority. If even they
+    ///   exceed the limit, the last are left for the next write to replace.
     package func cut(keeping: Set<Dot>) -> Context {
         guard dots.count > Self.entriesMax else { return self }
         let needed = dots.filter(keeping.contains).prefix(Self.entriesMax)
-        // The node with most lives makes way, so that one who mints them pushes out nobody else.
+        // Nodes with the most generations lose entries first, so none can crowd out the others.
         let nodes = Dictionary(grouping: dots.filter { !keeping.contains($0) }, by: \.author.node)
         let fewestFirst = nodes.sorted { ($0.value.count, $0.key) < ($1.value.count, $1.key) }
         let others = fewestFirst.flatMap(\.value).prefix(Self.entriesMax - needed.count)

@@ -4,37 +4,32 @@ package import MeshCore
 package import MeshCrypto
 package import MeshTrust
 
-/// A namespace's policy as an operator has signed it: whoever runs the centre can carry it and
-/// cannot make one up.
+/// A namespace's policy, signed by an operator so that central servers cannot forge it.
 ///
-/// An enrol key signs it, since its holder decides who is a member at all. Of several of one
-/// namespace the newest is for new writes; what was written under another stays under that one.
-/// Layout: the article `PolicyFormat`.
+/// An enrol key signs it, since its holder already controls membership. New writes use a
+/// namespace's newest document, and older records keep their policy. See the article
+/// `PolicyFormat`.
 package struct PolicyDocument: Hashable, Sendable {
-    /// Longest encoded document, in bytes.
     package static let byteCountMax = 1024
 
-    /// The namespace.
     package let namespace: String
     /// Milliseconds since 1970 by the signer's clock; orders the documents of a namespace.
     package let created: UInt64
-    /// The policy.
     package let policy: NamespacePolicy
-    /// How durable a write of the namespace is to be where its app does not say: a matter of the
-    /// server that takes it, and no rule of what is valid.
+    /// The default durability of writes. It is applied by the writing server and has no effect on
+    /// the validity of records.
     package let acknowledged: AckLevel
     /// What may be purged. Like the acknowledgement level, it is not part of the policy's id.
     package let retention: Retention
     /// The signed bytes.
     package let body: [UInt8]
     private let key: Bytes32
-    /// The document as it came.
+    /// The body with its signature.
     package let encoded: [UInt8]
 
-    /// The field of a document that says how durable writes are to be.
     private static let acknowledgedTag: UInt8 = 128
 
-    /// Makes and signs a document; the caller has checked the namespace's name.
+    /// Creates and signs a document. The caller must have validated the namespace's name.
     package init(
         of namespace: String, _ policy: NamespacePolicy, acknowledged: AckLevel = .local,
         retention: Retention = .forever, created: UInt64, key: SigningKey, mesh: MeshID
@@ -74,7 +69,7 @@ package struct PolicyDocument: Hashable, Sendable {
             "policy document", .definition, by: .enrol, root: root, unknown: .unknownEnrolKey)
     }
 
-    /// Decodes a document that was verified as its record was taken.
+    /// Decodes a document whose signature was verified when its record was stored.
     package init(verified bytes: [UInt8]) throws(WireError) {
         guard bytes.count <= Self.byteCountMax else {
             throw .tooLong("policy document", bytes.count, limit: Self.byteCountMax)
@@ -92,7 +87,7 @@ package struct PolicyDocument: Hashable, Sendable {
         let extensions = try Extensions(from: &fields)
         guard extensions.critical == nil else { throw .invalid("extension") }
         let level = extensions.fields.first { $0.tag == Self.acknowledgedTag }
-        // A level of a later version is none that is known here.
+        // An unknown level, from a later release, falls back to `local`.
         acknowledged =
             level.flatMap { AckLevel(name: String(decoding: $0.bytes, as: UTF8.self)) } ?? .local
         retention = Retention(extensions)
@@ -100,21 +95,20 @@ package struct PolicyDocument: Hashable, Sendable {
         encoded = bytes
     }
 
-    /// Whether new writes follow this one rather than another of its namespace; of two of one time
-    /// the lesser bytes, so that every server says the same.
+    /// Whether this document takes precedence. The newer wins, and the lower bytes break a tie.
     package func precedes(_ other: PolicyDocument) -> Bool {
         if created != other.created { return created > other.created }
         return encoded.lexicographicallyPrecedes(other.encoded)
     }
 
-    /// Whether a key signed it that counts.
+    /// Whether the root document still accepts the signing key for this document.
     package func stands(under root: RootDocument) -> Bool {
         root.standing(of: key, as: .enrol, of: body, for: .definition) == .good
     }
 
-    /// The documents in the bodies of a namespace's records, the one for new writes first.
+    /// Decodes a namespace's documents and sorts them, with the one for new writes first.
     ///
-    /// One by a retired key comes after all others: what was written under it stands, as before.
+    /// Documents of retired keys come last. Records that were written under them stay valid.
     package static func ordered(
         _ bodies: some Sequence<[UInt8]>, root: RootDocument
     ) -> [PolicyDocument] {

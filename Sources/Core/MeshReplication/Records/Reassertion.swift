@@ -6,11 +6,10 @@ package import MeshCore
 ///
 /// The merge rule ignores it. Layout: the article `RecordFormat`.
 package struct Reassertion: Hashable, Sendable {
-    /// The tag of the record extension.
     package static let tag: UInt8 = 131
-    /// Most overruled writes that one record lists.
+    /// The maximum length of `overruled`.
     package static let overruledMax = 16
-    /// Longest chain of reassertions that overrule each other.
+    /// The longest chain of reassertions that overrule each other.
     package static let generationMax: UInt8 = 16
 
     /// A write, identified independently of its reassertions.
@@ -20,7 +19,6 @@ package struct Reassertion: Hashable, Sendable {
         /// The timestamp of the earliest known attempt.
         package let origin: HybridTime
 
-        /// Identifies a write.
         package init(dot: Dot, origin: HybridTime) {
             self.dot = dot
             self.origin = origin
@@ -29,12 +27,12 @@ package struct Reassertion: Hashable, Sendable {
 
     /// The write that the record repeats.
     package let original: Write
-    /// One more than the highest generation that it overrules; other records have 0.
+    /// One more than the greatest depth that it overrules. Ordinary records have depth 0.
     package let generation: UInt8
     /// The writes that its author found to be stale.
     package let overruled: [Write]
 
-    /// Describes a reassertion; the caller keeps to `overruledMax`.
+    /// The caller must keep to `overruledMax`.
     package init(of original: Write, generation: UInt8, overruling overruled: [Write]) {
         self.original = original
         self.generation = generation
@@ -57,7 +55,6 @@ package struct Reassertion: Hashable, Sendable {
         } catch { return nil }
     }
 
-    /// The record extension.
     package var field: Extensions.Field {
         var writer = WireWriter()
         func append(_ write: Write) {

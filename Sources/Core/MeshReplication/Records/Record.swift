@@ -3,45 +3,37 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// One version of one key, as its author wrote it.
+/// One version of one key. The article `RecordFormat` has the layout.
 ///
-/// The dot is not in it: the record's place in a signed commit gives that. Layout: `RecordFormat`.
+/// A record does not contain its dot (author and sequence number), which follows from its position
+/// in a signed commit.
 package struct Record: Hashable, Sendable {
-    /// Longest body, in bytes.
     package static let bodyBytesMax = 64 * 1024
-    /// Longest content type, in bytes.
     package static let contentTypeBytesMax = 127
-    /// Longest encoded record: the body, a full context, the extensions and the rest.
+    /// The size limit of an encoded record with a full body, context and extensions.
     package static let byteCountMax =
         bodyBytesMax + 50 * Context.entriesMax + Extensions.countMax
         * (Extensions.fieldBytesMax + 3) + 2048
 
-    /// Whether the version holds a value.
     package enum Kind: UInt8, Sendable {
-        /// A value.
         case put = 1
-        /// The key was deleted; the record stays as evidence.
+        /// A tombstone.
         case delete = 2
     }
 
-    /// Value or deletion.
     package let kind: Kind
-    /// When the writer's clock said it was; breaks ties only.
+    /// The writer's hybrid timestamp. Merging uses it only to choose among concurrent versions.
     package let stamp: HybridTime
-    /// The key.
     package let key: RecordKey
-    /// The part of the key that this version is of; empty for `register` and `log`.
+    /// The field name under `MergeKind.fields`, and otherwise empty.
     package let part: [UInt8]
-    /// What it supersedes besides what its own life had behind it.
+    /// The versions that it supersedes, apart from its author's own earlier ones.
     package let context: Context
-    /// The media type that the writer gave.
     package let contentType: String
-    /// The value, opaque.
     package let body: [UInt8]
-    /// What later versions add.
     package let extensions: Extensions
 
-    /// Fills in a record; the caller has checked lengths.
+    /// The caller must have checked the size limits.
     package init(
         kind: Kind, stamp: HybridTime, key: RecordKey, part: [UInt8] = [], context: Context,
         contentType: String, body: [UInt8], extensions: Extensions = .none
@@ -72,8 +64,8 @@ package struct Record: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// The encoded length of a record with so many bytes of its parts, and a context of so many
-    /// dots, at most.
+    /// An upper bound of the encoded size without a part or extensions. `context` is a number of
+    /// dots, and the other arguments are byte counts.
     package static func size(key: Int, contentType: Int, body: Int, context: Int) -> Int {
         21 + key + contentType + body + 50 * context
     }
@@ -99,23 +91,21 @@ package struct Record: Hashable, Sendable {
         try reader.finish()
     }
 
-    /// The name of a record in a mesh: the hash of what would be signed, whoever signs it.
+    /// The content hash of an encoded record, which does not depend on its author.
     package static func id(of encoded: [UInt8], in mesh: MeshID) -> Digest {
         Blake2b.hash(SigningContext.record.message(mesh: mesh, body: encoded))
     }
 }
 
-// MARK: On the wire
-
-/// The authors that the contexts of a message name, each once, in the order of their first use.
+/// The distinct authors in the causal contexts of one message, in order of first use.
 ///
-/// On the wire a context's entry is a number here and a sequence, three bytes instead of 45. What
-/// is hashed, signed and stored names the author itself, so a record proves itself with nothing
-/// beside it.
+/// On the wire, a context entry has an index into this table instead of the author, which takes
+/// about three bytes instead of 45. Records are hashed, signed and stored with their full authors,
+/// so that they can be verified without the table.
 struct AuthorTable {
     private(set) var authors: [Author] = []
     private var places: [Author: Int] = [:]
-    /// How many of the authors a reader has met.
+    /// How many of the authors the decoded records have referred to so far.
     private var used = 0
 
     mutating func index(of author: Author) -> Int {
@@ -140,7 +130,7 @@ struct AuthorTable {
         }
     }
 
-    /// The author at a place; new ones are met one after the other.
+    /// Looks up an author, and checks that authors are first used in table order.
     mutating func author(at place: UInt64) throws(WireError) -> Author {
         guard place <= UInt64(used), place < UInt64(authors.count) else {
             throw .invalid("author of a context")
@@ -150,14 +140,14 @@ struct AuthorTable {
         return authors[index]
     }
 
-    /// Refuses authors that nothing names: one message has one encoding.
+    /// Refuses unused authors, so that each message has only one encoding.
     func finish() throws(WireError) {
         guard used == authors.count else { throw .invalid("an author that nothing names") }
     }
 }
 
 extension Record {
-    /// The form on the wire of a record that is well formed.
+    /// Replaces the authors in an encoded record's context with table indices.
     static func compacted(_ bytes: [UInt8], _ table: inout AuthorTable) throws(WireError) -> [UInt8]
     {
         var reader = WireReader(bytes)
@@ -175,7 +165,7 @@ extension Record {
         return writer.bytes
     }
 
-    /// The record that a form on the wire stands for; nothing but the context is looked at.
+    /// The inverse of `compacted`. It validates only as far as the context.
     static func expanded(_ bytes: [UInt8], _ table: inout AuthorTable) throws(WireError) -> [UInt8]
     {
         var reader = WireReader(bytes)

@@ -2,9 +2,9 @@
 
 package import MeshCore
 
-/// Why a commit or a record from a peer was refused; each is a counter.
+/// Why a commit or record from a peer was refused. Metrics count each reason by its raw value.
 package enum Refusal: String, Error, CaseIterable, Sendable {
-    /// Not the bytes of what it claims to be.
+    /// It cannot be decoded.
     case malformed
     /// The signature or the Merkle proof does not verify.
     case badSignature = "bad_signature"
@@ -14,31 +14,30 @@ package enum Refusal: String, Error, CaseIterable, Sendable {
     case notGranted = "not_granted"
     /// The namespace has no such scope, or this node does not hold it.
     case wrongAudience = "wrong_audience"
-    /// The release in it is not signed as its channel's charter asks, or stands under another key.
+    /// A release lacks the signatures of its channel's publishers, or has the wrong record key.
     case badRelease = "bad_release"
-    /// The revocation in it is not signed by a revoke key, or stands under another key.
+    /// A revocation is not signed by a revoke key, or has the wrong record key.
     case badRevocation = "bad_revocation"
-    /// The list in it, of a revoked server's commits, stands under another key than its hash.
+    /// A list of a revoked server's valid commits is not stored under its hash.
     case badInventory = "bad_inventory"
-    /// The policy or fleet change in it is not correctly signed, or has the wrong key.
+    /// A policy or fleet change is not correctly signed, or has the wrong record key.
     case badPolicy = "bad_policy"
-    /// The purge list in it is malformed.
     case badPurgeList = "bad_purge_list"
-    /// The erasure in it is not signed by an enrol key, or is stored under another key.
+    /// An erasure is not signed by an enrol key, or has the wrong record key.
     case badErasure = "bad_erasure"
-    /// The author was revoked, and its log ends before this.
+    /// The commit lies beyond the cutoff of its revoked author's log.
     case revoked
     /// The record breaks its namespace's merge kind.
     case wrongMerge = "wrong_merge"
-    /// The record names a place of its own life that is not before it.
+    /// The record's context contains its own dot or a later one of the same log.
     case badContext = "bad_context"
-    /// A field that changes what is valid, of a version that is newer than this program.
+    /// It has a critical extension that this release does not know.
     case newer
-    /// The store could not take it now: the disk is full, or too much waits.
+    /// The store cannot accept it now, because the disk or the queue is full.
     case unavailable
 
-    /// Whether the author's log can never go on past the commit, whoever brings it: only another
-    /// certificate or a newer program changes that.
+    /// Whether the log is stuck at this commit, whichever peer sends it, until another certificate
+    /// arrives or this server is upgraded.
     package var blocksLog: Bool {
         switch self {
         case .notGranted, .wrongAudience, .badRelease, .badRevocation, .badInventory,
@@ -49,12 +48,11 @@ package enum Refusal: String, Error, CaseIterable, Sendable {
     }
 }
 
-/// What a log waits for before its next commit can be taken.
+/// What must arrive before a log's next commit can be validated.
 package enum Dependency: Hashable, Sendable {
-    /// A policy of a namespace.
     case policy(PolicyID, namespace: String)
-    /// The revocation that names a list of commits.
+    /// The revocation that refers to the list of valid commits in this commit.
     case revocation
-    /// A place in another log, which a context or a new life names.
+    /// A record of another log, which a causal context or a new generation's lineage refers to.
     case place(LogName, sequence: UInt64)
 }

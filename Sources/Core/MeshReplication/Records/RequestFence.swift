@@ -14,7 +14,7 @@ package struct RequestFence: Hashable, Sendable {
 
     private static let scopesMax: Int = 16
 
-    /// The request id, as in `RequestName`.
+    /// See `RequestInfo.id`.
     package let name: [UInt8]
     package let fingerprint: RequestFingerprint
     package let reason: Reason

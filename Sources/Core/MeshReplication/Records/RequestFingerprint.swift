@@ -5,15 +5,13 @@ package import MeshCore
 /// A short hash of a request's content. It tells a retry from another request that reuses the
 /// idempotency key. Layout: the article `RecordFormat`.
 package struct RequestFingerprint: Hashable, Sendable {
-    /// The tag of the record extension.
     package static let tag: UInt8 = 130
-    /// Bytes of the extension with its tag and length.
+    /// The size of the extension, including its tag and length.
     package static let fieldByteCount = 11
 
     /// The first eight bytes of the request's hash, little endian.
     package let bits: UInt64
 
-    /// Takes a stored value.
     package init(bits: UInt64) { self.bits = bits }
 
     /// Shortens the hash of a request.
@@ -29,7 +27,6 @@ package struct RequestFingerprint: Hashable, Sendable {
         self.bits = bits
     }
 
-    /// The record extension.
     package var field: Extensions.Field {
         var writer = WireWriter(reserving: 8)
         writer.u64(bits)

@@ -38,7 +38,6 @@ package struct SerialNumber: Hashable, Sendable {
         writer.u64(number)
     }
 
-    /// The record extension.
     package var field: Extensions.Field {
         var writer = WireWriter()
         encode(to: &writer)

@@ -3,10 +3,10 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// A commit whose author has signed its header, and whose records lead to the signed root.
+/// A commit whose signature and Merkle proof have been verified.
 ///
-/// Only verifying creates one, and the rules admit nothing else from a peer. They still have to
-/// find the author's certificate, which also shows that its key is valid.
+/// Ingestion accepts only this type from peers. It still has to find the author's certificate,
+/// which also shows that the author's key is valid.
 package struct VerifiedCommit: Sendable {
     package let commit: Commit
     /// The hash of each record that the commit carries.

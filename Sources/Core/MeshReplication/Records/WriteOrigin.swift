@@ -23,7 +23,6 @@ package struct WriteOrigin: Hashable, Sendable {
         self.init(String(decoding: bytes, as: UTF8.self))
     }
 
-    /// The record extension.
     package var field: Extensions.Field { Extensions.Field(tag: Self.tag, bytes: Array(name.utf8)) }
 
     /// The length of the extension with its tag and length.

@@ -2,38 +2,35 @@
 
 package import MeshCore
 
-/// Where apps reach a server of their site, as that server says of itself.
+/// The URLs at which clients can reach a server, which it publishes to its site as a record.
 ///
-/// Layout: the article `SiteRecords`.
+/// The article `SiteRecords` has the layout.
 package struct AppAddresses: Hashable, Sendable {
-    /// Most addresses of a server.
     package static let countMax = 16
-    /// The media type of its record.
     package static let contentType = "application/vnd.mesh.addresses"
     private static let folder = "apps/"
 
-    /// `http://HOST:PORT`, in order.
+    /// Sorted, and of the form `http://HOST:PORT` or `https://HOST:PORT`.
     package let urls: [String]
 
-    /// Takes addresses, of very many the first.
+    /// Drops invalid and duplicate URLs, and keeps the first `countMax` in sorted order.
     package init(_ urls: some Sequence<String>) {
         self.urls = Array(Set(urls.filter(Self.isValid)).sorted().prefix(Self.countMax))
     }
 
-    /// Under which key a server writes, in the namespace in which it says how it is.
+    /// The key of a server's record in its site's `_status` scope.
     package static func key(of node: NodeID) throws(KeyError) -> RecordKey {
         try RecordKey(folder + node.description)
     }
 
-    /// Under which key the last server writes that took an address which the site's servers share.
+    /// The key that a server writes when it takes over an address that the site's servers share.
     package static func key(ofShared address: String) throws(KeyError) -> RecordKey {
         try RecordKey("address/" + address)
     }
 
-    /// With what the keys of all servers begin.
     package static var prefix: [UInt8] { Array(folder.utf8) }
 
-    /// A URL of a server without a path: nothing that a page or a terminal takes for more.
+    /// Accepts only a scheme, host and port, so that the URL is safe in a web page or a terminal.
     private static func isValid(_ url: String) -> Bool {
         let schemes = ["http://", "https://"]
         guard let scheme = schemes.first(where: { url.hasPrefix($0) }), url.utf8.count <= 255 else {
@@ -42,7 +39,6 @@ package struct AppAddresses: Hashable, Sendable {
         return Address(String(url.dropFirst(scheme.count))) != nil
     }
 
-    /// The body of a record.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         writer.u8(1)
@@ -51,7 +47,6 @@ package struct AppAddresses: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes the body of a record.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         guard try reader.u8() == 1 else { throw .invalid("addresses version") }

@@ -2,26 +2,23 @@
 
 package import MeshCore
 
-/// What an app's token allows in one namespace, or in a part of it.
+/// What a client's token allows in one namespace, or for a key prefix in it.
 package struct AppGrant: Hashable, Sendable {
-    /// What an app may do; each includes what stands before it.
+    /// Each right includes the lower ones.
     package enum Right: UInt8, Comparable, Sendable {
-        /// Read.
         case read = 1
-        /// Write keys that hold nothing, and neither change nor delete what is there.
+        /// Create keys, but neither change nor delete existing ones.
         case add = 2
         /// Write, change and delete.
         case write = 3
 
-        /// Less is less.
         package static func < (lhs: Right, rhs: Right) -> Bool { lhs.rawValue < rhs.rawValue }
     }
 
-    /// The namespace, or `*` for every one of apps.
+    /// A namespace, or `*` for all that are not built in.
     package let namespace: String
-    /// What the app may do there.
     package let right: Right
-    /// With what the keys begin that the grant is about; empty for all.
+    /// The grant applies to keys with this prefix, which may be empty.
     package let prefix: [UInt8]
 
     /// Parses `NAMESPACE`, `NAMESPACE:r`, `:a` or `:w`, and `NAMESPACE:w:PREFIX`.
@@ -37,17 +34,16 @@ package struct AppGrant: Hashable, Sendable {
         (namespace, self.right, self.prefix) = (String(name), right, prefix)
     }
 
-    /// Whether the grant speaks of a namespace; the mesh's own is never meant by `*`.
     package func covers(_ name: String) -> Bool {
         namespace == name || (namespace == "*" && !name.hasPrefix("_"))
     }
 
-    /// Whether it speaks of all keys that begin so.
+    /// Whether the grant applies to a key, and so to all keys that start with it.
     package func covers(_ name: String, _ key: [UInt8]) -> Bool {
         covers(name) && key.starts(with: prefix)
     }
 
-    /// The grant as it is written.
+    /// The form that `init(_:)` parses.
     package var text: String {
         let right = [Right.read: "r", .add: "a", .write: "w"][right] ?? "r"
         let words = "\(namespace):\(right)"
@@ -71,48 +67,40 @@ package struct AppGrant: Hashable, Sendable {
     }
 }
 
-/// A token of an app, as the servers of its site know it: what it allows, and the hash of its
-/// secret.
+/// A client's access token as its site stores it: the grants and the hash of the secret.
 ///
-/// Layout: the article `SiteRecords`.
+/// The article `SiteRecords` has the layout.
 package struct AppToken: Hashable, Sendable {
-    /// The namespace in which the servers of a site tell each other of its tokens.
+    /// The built-in namespace that replicates a site's tokens.
     package static let namespace = "_tokens"
-    /// Most grants of a token.
     package static let grantsMax = 64
-    /// The media type of its record.
     package static let contentType = "application/vnd.mesh.token"
 
-    /// Its name; those of one name are one app's.
+    /// Tokens with the same name belong to the same client.
     package let name: String
     /// BLAKE2b-256 over the secret's text.
     package let hash: Digest
-    /// Milliseconds since 1970 from which on it counts no more; 0 for never.
+    /// In milliseconds since 1970, or 0 if the token never expires.
     package let expires: UInt64
-    /// What it allows.
     package let grants: [AppGrant]
 
-    /// Names a token.
     package init(name: String, hash: Digest, expires: UInt64, grants: [AppGrant]) {
         precondition(Name.isValid(name) && grants.count <= Self.grantsMax, "the caller checks both")
         (self.name, self.hash, self.expires, self.grants) = (name, hash, expires, grants)
     }
 
-    /// What tells it from others in keys: the first half of its hash.
+    /// Identifies the token in record keys.
     private var id: String { Hex.encode(hash.array.prefix(16)) }
 
-    /// With what the keys of all tokens begin.
     package static let prefix = Array("token/".utf8)
 
-    /// Under which key it is written.
     package var key: String { "token/" + id }
-    /// Under which key is written that it was taken back.
+    /// A record under this key revokes the token.
     package var revocationKey: String { "revoked/" + id }
 
-    /// Whether it counts at a time.
+    /// Whether the token has not expired at a time.
     package func stands(at milliseconds: UInt64) -> Bool { expires == 0 || milliseconds < expires }
 
-    /// The body of its record.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         writer.u8(1)
@@ -124,7 +112,6 @@ package struct AppToken: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes the body of a record.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         guard try reader.u8() == 1 else { throw .invalid("token version") }
@@ -140,19 +127,14 @@ package struct AppToken: Hashable, Sendable {
     }
 }
 
-/// The tokens of a site that count, by what its servers have written.
-///
-/// A token is written once and never changed, and so is the word that it was taken back.
+/// The tokens of a site that have not been revoked. Tokens and their revocations are write-once.
 package struct AppTokens: Sendable {
-    /// What a record says, and who wrote it.
     package typealias Entry = (author: NodeID, key: RecordKey, body: [UInt8])
 
-    /// By name.
+    /// Sorted by name.
     package let all: [(token: AppToken, author: NodeID)]
 
-    /// Judges the records of a site's tokens.
-    ///
-    /// - Parameter isRevoked: whether it is written that one was taken back.
+    /// Decodes token records, and skips those that are malformed, revoked or under the wrong key.
     package init(_ entries: [Entry], isRevoked: (AppToken) throws -> Bool) rethrows {
         all = try entries.compactMap { entry -> (AppToken, NodeID)? in
             guard let token = try? AppToken(decoding: entry.body),

@@ -5,7 +5,6 @@ package import MeshTrust
 
 /// A server's record of the fleet changes that it has applied. See the article `FleetChangeFormat`.
 package struct FleetReceipt: Equatable, Sendable {
-    /// The media type of its record.
     package static let contentType = "application/vnd.mesh.fleet-receipt"
 
     /// The `FleetState.groupsVersion` of the server's site.
@@ -22,7 +21,6 @@ package struct FleetReceipt: Equatable, Sendable {
         self.keepsPreviousSeeds = keepsPreviousSeeds
     }
 
-    /// Decodes a record's body.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         guard try reader.u8() == 1 else { throw .invalid("fleet receipt version") }
@@ -41,7 +39,6 @@ package struct FleetReceipt: Equatable, Sendable {
     /// Whether no change concerns the server.
     package var isEmpty: Bool { groups == .zero && seeds == .zero }
 
-    /// The body of its record.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         writer.u8(1)

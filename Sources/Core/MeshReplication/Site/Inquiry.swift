@@ -2,12 +2,11 @@
 
 package import MeshCore
 
-/// What an operator at the centre asks a server of a site, wherever that is reached from.
+/// A remote diagnostic or administrative request from the centre to a server of a site.
 ///
-/// It travels as a record, as all else does, so it needs no link between the two. Layout: the
-/// article `SiteRecords`.
+/// The request and its response replicate as records, so the two servers need no direct link. The
+/// article `SiteRecords` has the layout.
 package struct Inquiry: Hashable, Sendable {
-    /// What can be asked.
     package enum Topic: UInt8, Sendable {
         case status = 1
         case why, discovery, logs
@@ -16,43 +15,39 @@ package struct Inquiry: Hashable, Sendable {
         /// The topics of `meshctl ask`, which needs only the permission to read.
         package static let diagnostics: [Topic] = [.status, .why, .discovery, .logs]
 
-        /// Its word.
         package var name: String { "\(self)" }
 
-        /// Reads a word.
+        /// Accepts only the topics in `diagnostics`.
         package init?(name: String) {
             guard let topic = Self.diagnostics.first(where: { $0.name == name }) else { return nil }
             self = topic
         }
     }
 
-    /// Where both records stand, of the site of the server that is asked. Operators alone read it.
+    /// Holds requests and responses, in the scope of the target's site. Only operators can read it.
     package static let namespace = "_ask"
-    /// The media type of both records.
+    /// The media type of requests and responses.
     package static let contentType = "application/vnd.mesh.inquiry"
 
-    /// Eight bytes by chance: an answer names them.
+    /// A random ID, which the response repeats.
     package let number: UInt64
     package let topic: Topic
     /// What `why`, `releaseRights` or `discarded` is about; empty for the others.
     package let subject: String
 
-    /// Asks.
-    ///
-    /// - Parameter subject: at most 255 bytes.
+    /// - Parameter subject: At most 255 bytes.
     package init(number: UInt64, _ topic: Topic, subject: String) {
         (self.number, self.topic, self.subject) = (number, topic, subject)
     }
 
-    /// With what the keys of all questions to a server begin.
+    /// The key prefix of all requests to a server.
     package static func prefix(to asked: NodeID) -> [UInt8] { Array("ask/\(asked)/".utf8) }
 
-    /// Under which key a server asks another: one question at a time.
+    /// Each pair of servers has one key, and so one request at a time.
     package static func key(to asked: NodeID, by asker: NodeID) throws(KeyError) -> RecordKey {
         try RecordKey(validating: prefix(to: asked) + Array("\(asker)".utf8))
     }
 
-    /// The body of the record.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         writer.u8(1)
@@ -62,7 +57,6 @@ package struct Inquiry: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes the body of a record.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         guard try reader.u8() == 1 else { throw .invalid("inquiry version") }
@@ -76,25 +70,21 @@ package struct Inquiry: Hashable, Sendable {
         try reader.finish()
     }
 
-    /// What the server that was asked says.
     package struct Answer: Hashable, Sendable {
-        /// That of the question.
+        /// The `number` of the request.
         package let number: UInt64
-        /// As its own API would have answered: a status of HTTP, and JSON.
+        /// The HTTP status that the target's own API would have returned with the JSON `body`.
         package let status: UInt16
         package let body: [UInt8]
 
-        /// Answers.
         package init(number: UInt64, status: UInt16, body: [UInt8]) {
             (self.number, self.status, self.body) = (number, status, body)
         }
 
-        /// Under which key a server answers another.
         package static func key(
             of asked: NodeID, to asker: NodeID
         ) throws(KeyError) -> RecordKey { try RecordKey("answer/\(asked)/\(asker)") }
 
-        /// The body of the record.
         package var encoded: [UInt8] {
             var writer = WireWriter()
             writer.u8(1)
@@ -103,7 +93,6 @@ package struct Inquiry: Hashable, Sendable {
             return writer.bytes + body
         }
 
-        /// Decodes the body of a record.
         package init(decoding bytes: [UInt8]) throws(WireError) {
             var reader = WireReader(bytes)
             guard try reader.u8() == 1 else { throw .invalid("answer version") }

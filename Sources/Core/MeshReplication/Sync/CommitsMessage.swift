@@ -2,26 +2,21 @@
 
 package import MeshCore
 
-/// Records on their way to a peer: a run of one author's log, or some places of it.
+/// Commits of one author's log, sent to a peer.
 ///
-/// `after` and `through` say what the message covers: everything that lives at the sender after the
-/// one and up to the other. A receiver that knows the log up to `after` knows it up to `through`
-/// when it has stored the message. `through` is always the end of a signed commit in the message
-/// (or `after`, where places are filled), so no peer can push a frontier past what the author
-/// wrote.
+/// A *run* contains every record in `(after, through]` that is live at the sender. It advances the
+/// receiver's frontier, the sequence number up to which it knows the log, from `after` to
+/// `through`. `through` must be the end of a signed commit in the message, so no peer can push a
+/// frontier past what the author wrote. A *fill* has `through == after` and only supplies
+/// individual commits.
 package struct CommitsMessage: Hashable, Sendable {
-    /// Where the records live.
     package let scope: Scope
-    /// Whose log.
     package let author: Author
-    /// What the receiver is taken to know.
     package let after: UInt64
-    /// What it then knows.
     package let through: UInt64
-    /// The commits, ascending, each with the records of it that live at the sender.
+    /// In ascending order, each with those of its records that are live at the sender.
     package let commits: [Commit]
 
-    /// Names a run; `through` is `after` where places are filled.
     package init(
         scope: Scope, author: Author, after: UInt64, through: UInt64, commits: [Commit]
     ) {
@@ -32,16 +27,13 @@ package struct CommitsMessage: Hashable, Sendable {
         self.commits = commits
     }
 
-    /// The log that is meant.
     package var log: LogName { LogName(scope: scope, author: author) }
 
-    /// Whether it moves a frontier, and does not only fill places.
     package var isRun: Bool { through > after }
 
-    /// Records that are in it.
     package var recordCount: UInt64 { commits.reduce(0) { $0 + UInt64($1.records.count) } }
 
-    /// The records that count towards how far a peer is behind: none of a system scope.
+    /// The number of records that count towards a peer's lag, which excludes built-in scopes.
     ///
     /// Lag is a difference of frontiers, so the superseded records that a run omits count too.
     package var userRecordCount: UInt64 {
@@ -49,11 +41,10 @@ package struct CommitsMessage: Hashable, Sendable {
         scope.isOfMesh ? 0 : max(recordCount, through - min(after, through))
     }
 
-    /// Which records of its only commit are in it, by their offsets.
+    /// The offsets of the present records, for a message with a single commit.
     package var presentOffsets: Set<Int> { Set(commits.first?.proof.presentOffsets ?? []) }
 
-    /// A message with one commit, with the records of another part of it too; nil if the other has
-    /// another commit.
+    /// Merges two messages that each hold a subset of the same single commit; otherwise nil.
     package func uniting(_ other: CommitsMessage) -> CommitsMessage? {
         guard commits.count == 1, other.commits.count == 1,
             let commit = commits[0].uniting(other.commits[0])
@@ -80,7 +71,7 @@ package struct CommitsMessage: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes a message and checks that its parts agree; no signature is looked at yet.
+    /// Decodes a message and checks its consistency, but not its signatures.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         guard bytes.count <= SyncSpecification.commitsBytesMax else {
             throw .tooLong("commits", bytes.count, limit: SyncSpecification.commitsBytesMax)
@@ -110,7 +101,7 @@ package struct CommitsMessage: Hashable, Sendable {
         guard through == after || (through > after && last.header.last == through) else {
             throw .invalid("end of the run")
         }
-        // A log begins with what its life inherits, also where nothing of that commit lives.
+        // A log's first commit has the lineage, so it is required even without live records.
         guard after > 0 || through == after || first.header.first == 1 else {
             throw .invalid("beginning of the log")
         }

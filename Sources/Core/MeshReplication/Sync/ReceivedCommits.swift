@@ -14,15 +14,12 @@ package struct ReceivedCommits: Sendable {
         case otherSite
     }
 
-    /// What was sent.
     package let message: CommitsMessage
-    /// Who sent it.
     package let sender: Sender
     /// The results of `verifyAhead` by index, where nil is a forgery. They hold for `verifiedIn`.
     private var results: [Int: VerifiedCommit?] = [:]
     private var verifiedIn: MeshID?
 
-    /// Describes a message.
     package init(_ message: CommitsMessage, from sender: Sender = .author) {
         (self.message, self.sender) = (message, sender)
     }

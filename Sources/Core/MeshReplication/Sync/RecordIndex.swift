@@ -2,15 +2,14 @@
 
 package import MeshCore
 
-/// What a comparison of digests reads: implemented by the store inside one read transaction.
+/// The Merkle trees that anti-entropy reads. The store provides them within one read transaction.
 package protocol RecordIndex {
-    /// The scopes in which anything is known, ascending.
+    /// The scopes that have any log, in ascending order.
     func scopes() throws -> [Scope]
 
-    /// The same, without the scopes of other sites than these.
+    /// Like `scopes()`, but without the scopes of other sites.
     func scopes(ofSites sites: Set<String>) throws -> [Scope]
 
-    /// What is known of the logs of a scope.
     func trie(of scope: Scope) throws -> AuthorTrie
 
     /// The hashes of the sixteen children of a node of an author's tree; `level` is at least 1.
@@ -27,23 +26,23 @@ extension RecordIndex {
     }
 }
 
-/// Records that one end is to send the other.
+/// Describes records that this server should read from its store and send to a peer.
 package enum StreamRequest: Hashable, Sendable {
-    /// What lives of a log after a sequence, up to where it is known.
+    /// The live records of a log after a sequence number.
     case tail(Scope, Author, after: UInt64)
-    /// The same for a server with the same clients, which also gets the superseded records that
-    /// carry idempotency keys.
+    /// Like `tail`, with the superseded records that carry idempotency keys. It is for a neighbour,
+    /// which is a server with the same clients.
     case history(Scope, Author, after: UInt64)
-    /// The same for a neighbour that asks for it again, because a relay left some of it out.
+    /// Like `history`, for a range that a neighbour requests again because a relay omitted part.
     case backfill(Scope, Author, after: UInt64, through: UInt64)
-    /// Some sequences of a log, by leaf.
+    /// Individual records of a log, grouped by Merkle leaf.
     case dots(Scope, Author, [SyncPart.LeafEntry])
 
-    /// The commits that hold some places, also where nothing of them lives: what stands there.
+    /// The winning commits at some sequence numbers, even if they have no live records.
     case commits(Scope, Author, holding: [UInt64], withRecords: Bool)
-    /// Headers that show that a log was written twice.
+    /// The signed headers that prove a fork of a log.
     case evidence(Scope, Author)
-    /// Commits of the peer that lost their place, after the one of a number; 0 for all.
+    /// The peer's own commits that lost a fork. `after` is a paging cursor, which starts at 0.
     case losers(of: NodeID, after: UInt64 = 0)
 
     /// The request as it is served to a server with the same clients.
@@ -52,7 +51,7 @@ package enum StreamRequest: Hashable, Sendable {
         return .history(scope, author, after: after)
     }
 
-    /// The scope whose records are meant; nil for what is the peer's own.
+    /// Nil for `losers`, which may belong to any scope.
     package var scope: Scope? {
         switch self {
         case .tail(let scope, _, _), .dots(let scope, _, _), .commits(let scope, _, _, _),

@@ -2,7 +2,7 @@
 
 package import MeshCore
 
-/// Scopes by site, so that a comparison with one site costs the same in any fleet.
+/// Indexes scopes by site, so that anti-entropy with one site costs the same in any size of fleet.
 package struct ScopeDirectory: Sendable {
     private var bySite: [String: [Scope]] = [:]
     /// The scopes of `@all` and of groups.

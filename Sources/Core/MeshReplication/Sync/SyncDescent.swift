@@ -3,6 +3,8 @@
 internal import MeshCore
 internal import MeshCrypto
 
+/// The last phase of anti-entropy, for a log that has the same length but a different hash at the
+/// peer. The sides take turns to descend its Merkle tree, until they find the records that differ.
 extension SyncSession {
     mutating func open(
         _ state: LogState, in scope: Scope, at number: Int, _ index: some RecordIndex,
@@ -36,8 +38,8 @@ extension SyncSession {
         let scope = try scope(number)
         guard !withoutDescent.contains(scope), let state = try state(of: tag, in: scope, records)
         else { return }
-        // The peer's log may have grown since the frontiers were compared: what lies beyond ours is
-        // for the next round.
+        // The peer's log may have grown since the frontiers were compared. The next round handles
+        // anything beyond our frontier.
         guard level <= DigestTree.height(of: state.frontier) else { return }
         let last = DigestTree.last(at: level, of: state.frontier)
         var subtrees: [SyncPart.SubtreeEntry] = []
@@ -66,7 +68,8 @@ extension SyncSession {
         if !leaves.isEmpty { add(.leaves(scope: number, author: tag, leaves), &outcome) }
     }
 
-    /// What only we have we send, what only they have we ask for; the records decide what lives.
+    /// Sends the records that only we have, and requests those that only the peer has. The merge
+    /// rule then decides which stay live.
     mutating func compare(
         leaves theirs: [SyncPart.LeafEntry], of tag: UInt64, at number: Int,
         _ records: some RecordIndex, _ outcome: inout Outcome
@@ -80,8 +83,7 @@ extension SyncSession {
         for entry in theirs where entry.leaf <= last {
             let mine = try records.liveBits(of: state.author, in: scope, leaf: entry.leaf).bits
             let their = entry.bits.bits
-            // Equal sets under different hashes: one dot has two records, and each end shows its
-            // own.
+            // Equal bitmaps with different hashes mean a fork, so both sides send the whole leaf.
             let excess = mine == their ? mine : mine & ~their
             let lack = mine == their ? their : their & ~mine
             if excess != 0 {

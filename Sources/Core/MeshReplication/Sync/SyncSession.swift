@@ -4,34 +4,35 @@ package import MeshCore
 package import MeshCrypto
 internal import MeshTrust
 
-/// One comparison of digests with one peer: a function from turn and index to turn.
+/// One anti-entropy round with one peer, as a state machine without I/O.
 ///
-/// The initiator sends a summary and both answer turn by turn until the initiator has nothing to
-/// ask: one hash if all is equal; else roots, frontiers, and only where frontiers agree and roots
-/// do not a descent to the leaf. The session tells which records to send; it never says that
-/// anything is to be deleted. The protocol is specified in the article `SyncProtocol`.
+/// The sides exchange messages, called turns, until the initiator has nothing left to ask:
+/// 1. The initiator sends one hash over all shared scopes. If it matches, the round ends.
+/// 2. They compare each scope's root hash, and then the frontier (last known sequence number) of
+///    each log in the scopes that differ. The side that is ahead sends the tail.
+/// 3. If frontiers are equal but hashes differ, they descend that log's Merkle tree to the leaves.
+///
+/// A session only selects records to send, and never deletes any. See the article `SyncProtocol`.
 package struct SyncSession: Sendable {
-    /// Which end this is.
     package enum Role: Sendable {
         case initiator, responder
     }
 
-    /// What a turn leads to.
+    /// The result of processing one turn.
     package struct Outcome: Sendable {
-        /// The turn to send back; the responder always answers, the initiator stops when it is
-        /// empty.
+        /// The responder always sends this. The initiator ends the round if it is empty.
         package var reply = SyncTurn()
-        /// What to send of our records.
+        /// The records to send to the peer.
         package var streams: [StreamRequest] = []
-        /// The peer says that every shared scope is equal.
+        /// Whether all shared scopes in this round's window are equal.
         package var isInStep = false
-        /// How many such comparisons cover all scopes.
+        /// How many rounds it takes to cover all scopes. See `SyncWindow`.
         package var windows = 1
-        /// User records that the peer's frontiers lack of ours.
+        /// How many user records the peer is behind, judging by frontiers.
         package var theyLack: UInt64 = 0
-        /// Records that our frontiers lack of the peer's.
+        /// How many records this server is behind, judging by frontiers.
         package var weLack: UInt64 = 0
-        /// Logs that differ and that one end cannot take further now.
+        /// The number of logs that differ but are paused on the side that is behind.
         package var held = 0
         /// What the turn shows about single scopes.
         package var scopes: ScopeAgreement?
@@ -40,10 +41,9 @@ package struct SyncSession: Sendable {
         /// Neighbours' logs, and the ranges in which superseded cells are missing here.
         package var backfills: [LogName: ClosedRange<UInt64>] = [:]
 
-        /// Nothing follows yet.
         package init() {}
 
-        /// Whether the answer to `reply` may add to `theyLack`.
+        /// Whether the response to `reply` may add to `theyLack`.
         package var asksForFrontiers: Bool {
             reply.parts.contains { part in
                 switch part {
@@ -54,7 +54,6 @@ package struct SyncSession: Sendable {
         }
     }
 
-    /// Which end this is.
     package let role: Role
     /// How many turns were taken; bounded by `SyncTuning.turnsMax`.
     package private(set) var turns = 0
@@ -71,21 +70,19 @@ package struct SyncSession: Sendable {
     private let held: [Scope: Set<Author>]
     private let round: Int
     private var window = SyncWindow.all
-    /// What is known of the logs of scopes, as long as one turn is answered.
+    /// A cache that lasts for one turn.
     private var tries: [Scope: AuthorTrie] = [:]
     private var shared: [Scope] = []
     private var summarised: [UInt8] = []
     var replyBytes = 0
-    /// The logs that were spoken of, by the tag that names them on this link.
+    /// The logs that this session has mentioned.
     private var spoken: [UInt64: LogName] = [:]
 
-    /// Begins a session.
-    ///
     /// - Parameters:
-    ///   - round: counts the comparisons on a link; with many scopes each is about other ones.
-    ///   - held: logs that this end cannot take further now, and so does not ask for.
-    ///   - wasShared: whether both ends may have held a scope, so that the peer may expect it.
-    ///   - mayShare: whether both ends are granted to read a scope; nothing else is spoken of.
+    ///   - round: The number of the round on this link, which selects the `SyncWindow`.
+    ///   - paused: Logs that this server cannot ingest at present, and so does not request.
+    ///   - wasShared: Whether both sides may once have held a scope, so that the peer may list it.
+    ///   - mayShare: Whether both sides may read a scope. No other scope is compared.
     package init(
         role: Role, salt: Salt, round: Int = 0,
         held: Set<LogName> = [], wasShared: @escaping @Sendable (Scope) -> Bool = { _ in false },
@@ -105,9 +102,9 @@ package struct SyncSession: Sendable {
         return SyncTurn([.summary(salt.tag(summarised), window)])
     }
 
-    /// Answers one turn of the peer.
+    /// Processes one turn of the peer.
     ///
-    /// - Throws: `SyncRefusal` if the turn breaks the protocol; whatever the index throws.
+    /// - Throws: `SyncViolation` if the turn breaks the protocol, or any error of the index.
     package mutating func answer(
         _ turn: SyncTurn, _ index: some RecordIndex
     ) throws -> Outcome {
@@ -117,7 +114,7 @@ package struct SyncSession: Sendable {
         replyBytes = 0
         tries = [:]
         for part in turn.parts {
-            // What is left over is found in the next round.
+            // The next round finds the remaining differences.
             guard outcome.streams.count < SyncTuning.streamsMax else { break }
             try answer(part, index, outcome: &outcome)
         }
@@ -140,8 +137,8 @@ package struct SyncSession: Sendable {
         return Array(roots.prefix(SyncSpecification.scopesMax))
     }
 
-    /// Scopes that are listed as empty, so that the initiator does not send them whole: those of
-    /// which only held logs are known, and those that are no longer shared.
+    /// Scopes to list as empty, so that the initiator does not send them in full: those that have
+    /// only paused logs, and those that are no longer shared.
     private func unwantedScopes(
         beside roots: [(scope: Scope, root: Digest)], _ index: some RecordIndex
     ) throws -> [(scope: Scope, root: Digest)] {
@@ -153,10 +150,8 @@ package struct SyncSession: Sendable {
         }
     }
 
-    /// What is known of the logs of a scope; of one that is held, at least that.
-    ///
-    /// A log that is held may be one of which nothing could be taken yet: passed over in silence it
-    /// would be sent from its beginning in each round.
+    /// The scope's trie, plus an empty entry for each paused log of which nothing is stored yet.
+    /// Without that entry, the peer would send the log from its start in every round.
     private mutating func trie(
         of scope: Scope, _ index: some RecordIndex
     ) throws -> AuthorTrie {
@@ -169,7 +164,7 @@ package struct SyncSession: Sendable {
         return trie
     }
 
-    /// What a summary is the salted hash of.
+    /// The input of the summary hash.
     private func listed(_ roots: [(scope: Scope, root: Digest)]) -> [UInt8] {
         var writer = WireWriter()
         writer.u8(0)
@@ -180,7 +175,7 @@ package struct SyncSession: Sendable {
         return writer.bytes
     }
 
-    /// What only an end that holds the same can say: the hash of the list under another first byte.
+    /// Hashes the roots with another domain byte, so that echoing the summary proves nothing.
     private func proof(_ list: [UInt8]) -> [UInt8] { salt.tag([1] + list.dropFirst()) }
 
     private mutating func answer(
@@ -196,13 +191,12 @@ package struct SyncSession: Sendable {
             let list = listed(roots)
             let isEqual = salt.tag(list) == hash
             outcome.isInStep = isEqual
-            // A list is in order, wherever the names of held scopes stand among the others.
+            // The wire format requires scopes in ascending order.
             let all = try (roots + unwantedScopes(beside: roots, index)).sorted { $0.0 < $1.0 }
             shared = all.map(\.scope)
             add(isEqual ? .inStep(proof(list)) : .scopes(entries(all)), &outcome)
         case .inStep(let answer):
             guard role == .initiator else { throw SyncRefusal.unexpected }
-            // Whoever only says so does not hold what is here.
             guard answer == proof(summarised) else { throw SyncRefusal.unproven }
             outcome.isInStep = true
         case .scopes(let entries): try compare(scopes: entries, index, &outcome)
@@ -234,7 +228,7 @@ package struct SyncSession: Sendable {
         return shared[number]
     }
 
-    /// The name of a log on this link, which later parts use.
+    /// Returns and remembers the salted hash by which later parts refer to a log.
     mutating func tag(_ author: Author, in scope: Scope) -> UInt64 {
         var writer = WireWriter(reserving: 64 + Author.byteCount)
         writer.scope(scope)
@@ -244,13 +238,13 @@ package struct SyncSession: Sendable {
         return tag
     }
 
-    /// What is known of a log that was spoken of; nil for any other.
+    /// Returns nil unless this session has mentioned the log.
     func state(of tag: UInt64, in scope: Scope, _ index: some RecordIndex) throws -> LogState? {
         guard let log = spoken[tag], log.scope == scope else { return nil }
         return try index.trie(of: scope).state(of: log.author)
     }
 
-    /// Adds a part while the turn has room; what finds none is found in the next round.
+    /// Adds a part to the reply if it fits. Otherwise the next round finds the difference again.
     mutating func add(_ part: SyncPart, _ outcome: inout Outcome) {
         var writer = WireWriter()
         part.encode(to: &writer)
@@ -264,7 +258,7 @@ package struct SyncSession: Sendable {
 // MARK: Scopes and authors
 
 extension SyncSession {
-    /// The responder's list comes to the initiator; the initiator's additions come to the
+    /// Handles the responder's scope list at the initiator, or the additions to it at the
     /// responder.
     private mutating func compare(
         scopes theirs: [SyncPart.ScopeEntry], _ index: some RecordIndex,
@@ -343,9 +337,8 @@ extension SyncSession {
         }
     }
 
-    /// Frontiers first: while any differs, tails are sent and the trees are left for the next
-    /// round, because a tail supersedes records elsewhere and would make whole ranges differ for
-    /// nothing.
+    /// Compares frontiers, and descends into the Merkle trees only once they all agree. A missing
+    /// tail supersedes records of other logs, so their trees would differ until it arrives.
     private mutating func compare(
         authors theirs: [SyncPart.AuthorEntry], _ path: AuthorTrie.Path, _ isAnswer: Bool,
         at number: Int, index: some RecordIndex, outcome: inout Outcome
@@ -358,7 +351,7 @@ extension SyncSession {
         for state in mine {
             let own = entry(state, in: scope)
             let their = unmet.removeValue(forKey: own.tag)
-            // An answer names only logs that differ; of the others nothing is to be sent.
+            // A response lists only the logs that differ.
             if isAnswer, their == nil { continue }
             let frontier = their?.frontier ?? 0
             if frontier < state.frontier {
@@ -374,7 +367,7 @@ extension SyncSession {
                 outcome.weLack.add(frontier - state.frontier)
                 if own.isHeld { outcome.held += 1 } else { behind.append(own) }
             } else if their?.hash != own.hash, state.author.life.isSeal {
-                // Tails may differ because of it, so it does not wait for them to agree.
+                // A forked lineage summary can make tails differ, so it is sent without waiting.
                 outcome.streams.append(
                     .commits(scope, state.author, holding: [1], withRecords: false))
             } else if their?.hash != own.hash, state.frontier > 0 {
@@ -398,7 +391,7 @@ extension SyncSession {
 }
 
 extension UInt64 {
-    /// Adds what a peer claims, held at the end of the range.
+    /// Saturates, because the peer controls the operand.
     fileprivate mutating func add(_ more: UInt64) {
         let (sum, overflow) = addingReportingOverflow(more)
         self = overflow ? .max : sum

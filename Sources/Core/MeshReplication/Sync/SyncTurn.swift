@@ -2,15 +2,13 @@
 
 package import MeshCore
 
-/// One side's move in a comparison of digests: a list of parts. Layout: the article `SyncProtocol`.
+/// One message of an anti-entropy round. The article `SyncProtocol` has the layout.
 package struct SyncTurn: Hashable, Sendable {
-    /// The parts, in the order they are to be read.
     package var parts: [SyncPart]
 
-    /// Holds the given parts.
     package init(_ parts: [SyncPart] = []) { self.parts = parts }
 
-    /// Whether it is the first of a comparison.
+    /// Whether it starts a round.
     package var isFirst: Bool { if case .summary? = parts.first { true } else { false } }
 
     /// The canonical bytes.
@@ -40,10 +38,10 @@ package struct SyncTurn: Hashable, Sendable {
 package enum SyncPart: Hashable, Sendable {
     /// The hash over all scopes of a window that both ends hold.
     case summary([UInt8], SyncWindow)
-    /// The summary is equal here; the bytes prove that the sender has computed it too.
+    /// The summary matched. The bytes prove that the sender has computed the same roots.
     case inStep([UInt8])
-    /// The sender's scopes with their roots; later parts name a scope by its number in all such
-    /// lists.
+    /// The sender's scopes and their roots. Later parts refer to a scope by its index in the
+    /// concatenation of the round's lists.
     case scopes([ScopeEntry])
     /// The logs in a subtree of a scope's author trie.
     case authors(scope: Int, path: AuthorTrie.Path, isAnswer: Bool, [AuthorEntry])
@@ -53,7 +51,7 @@ package enum SyncPart: Hashable, Sendable {
     case subtrees(scope: Int, author: UInt64, level: Int, [SubtreeEntry])
     /// The live sequences of leaves that differ.
     case leaves(scope: Int, author: UInt64, [LeafEntry])
-    /// Sequences that the sender asks for.
+    /// The sequence numbers of the records that the sender requests.
     case wants(scope: Int, author: UInt64, [LeafEntry])
 
     /// The number of the scope that it is about, if it is about one.
@@ -66,18 +64,17 @@ package enum SyncPart: Hashable, Sendable {
         }
     }
 
-    /// A scope and its root.
     package struct ScopeEntry: Hashable, Sendable {
         package let scope: Scope
         package let root: UInt64
     }
 
-    /// A log and what the sender knows of it.
+    /// The sender's `LogState` for the log that `tag` identifies.
     package struct AuthorEntry: Hashable, Sendable {
         package let tag: UInt64
         package let frontier: UInt64
         package let hash: UInt64
-        /// Whether the sender cannot take what follows now, and is not to be sent it.
+        /// Whether the sender cannot ingest more of the log now, so that none should be sent.
         package let isHeld: Bool
     }
 
@@ -92,7 +89,6 @@ package enum SyncPart: Hashable, Sendable {
         package let leaf: UInt64
         package var bits: LeafBits
 
-        /// Names some sequences of a leaf.
         package init(leaf: UInt64, bits: LeafBits) {
             self.leaf = leaf
             self.bits = bits
@@ -101,9 +97,7 @@ package enum SyncPart: Hashable, Sendable {
 }
 
 extension SyncPart {
-    /// Names sequences by leaf.
-    ///
-    /// - Parameter sequences: ascending, each at least 1.
+    /// Groups sequence numbers by leaf. They must ascend and be at least 1.
     package static func entries(_ sequences: some Collection<UInt64>) -> [LeafEntry] {
         var entries: [LeafEntry] = []
         for sequence in sequences {
@@ -268,7 +262,7 @@ extension SyncPart {
                     continue
                 }
                 let hash = try reader.u48()
-                // Zero means empty, which the mask says already: one turn has one encoding.
+                // The mask marks empty children, so a zero hash would be a second encoding.
                 guard hash != 0 else { throw .invalid("hash of a child") }
                 children.append(hash)
             }
@@ -320,7 +314,7 @@ extension WireReader {
         return AuthorTrie.Path(depth: depth, bits: bits)
     }
 
-    /// The next of ascending indices, written as the distance from the one after the last.
+    /// Reads a delta-encoded index. `next` is one more than the previous index.
     fileprivate mutating func index(from next: inout UInt64) throws(WireError) -> UInt64 {
         let (index, overflow) = next.addingReportingOverflow(try varint())
         guard !overflow, index <= Dot.sequenceMax / DigestTree.leafSpan else {
@@ -333,12 +327,12 @@ extension WireReader {
 
 /// How a peer broke the protocol; the session ends.
 package enum SyncRefusal: Error, Hashable {
-    /// More turns than any honest comparison needs.
+    /// The peer sent more turns than a correct round needs.
     case endless
-    /// A part that this role never gets.
+    /// A part is not valid for this role or state.
     case unexpected
     /// A scope that was not agreed on.
     case unknownScope
-    /// The peer says that it holds the same and cannot show it.
+    /// The peer claimed to be in sync, but its proof was wrong.
     case unproven
 }

@@ -3,21 +3,18 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// Which of the shared scopes a comparison is about.
+/// The subset of shared scopes that one anti-entropy round compares.
 ///
-/// A site compares all of them at once. Two centres share the scopes of every site: they go through
-/// them window by window, so that no list is longer than a message.
+/// A site's scopes fit in one window. Central servers share the scopes of every site, so they
+/// rotate through several windows to keep each scope list within one message.
 package struct SyncWindow: Hashable, Sendable {
-    /// Most windows.
     package static let countMax = 4096
-    /// Scopes that one window is to hold, about.
+    /// The target number of scopes per window.
     package static let scopes = SyncSpecification.scopesMax / 2
     /// The one window that holds every scope.
     package static let all = SyncWindow(index: 0, count: 1)
 
-    /// Which window, from 0.
     package let index: Int
-    /// Of how many.
     package let count: Int
 
     private init(index: Int, count: Int) {
@@ -25,13 +22,13 @@ package struct SyncWindow: Hashable, Sendable {
         self.count = count
     }
 
-    /// The window for the `round`th comparison of so many scopes.
+    /// - Parameter scopes: The total number of shared scopes.
     init(round: Int, scopes: Int) {
         count = min(max(1, (scopes + Self.scopes - 1) / Self.scopes), Self.countMax)
         index = round % count
     }
 
-    /// Whether a scope is in the window: by its name's hash, so both ends agree.
+    /// Scopes are assigned by the hash of their name, so both sides agree.
     package func holds(_ scope: Scope) -> Bool {
         if count == 1 { return true }
         let hash = Blake2b.hash(Array(scope.description.utf8)).array.prefix(8)

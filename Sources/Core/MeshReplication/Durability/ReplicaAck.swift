@@ -3,21 +3,17 @@
 package import MeshCore
 package import MeshCrypto
 
-/// A server's word that records of a log are on its disk, up to the end of a commit.
+/// A replica's acknowledgement that a range of a log is on its disk.
 ///
-/// Signed, so that whoever passes it on cannot make it. Layout: the article `Acknowledgements`.
+/// It is signed, so that a relay cannot forge it. The article `Acknowledgements` has the layout.
 package struct Holding: Hashable, Sendable {
-    /// Who holds it.
     package let holder: NodeID
-    /// What.
     package let log: LogName
-    /// Which places of it: each record there was whole when it came, or its author himself had
-    /// replaced it by then.
+    /// Each record in the range either arrived intact or had been superseded by its own author.
     package let run: HeldRun
-    /// The holder's signature.
     package let signature: Signature
 
-    /// Says so as the server that has `key`.
+    /// Signs an acknowledgement with the replica's node key.
     package init(
         of log: LogName, _ run: HeldRun, key: SigningKey, mesh: MeshID
     ) {
@@ -46,7 +42,7 @@ package struct Holding: Hashable, Sendable {
         Self.body(holder, log, run: run) + signature.bytes
     }
 
-    /// Decodes exactly one; `isAuthentic` says whether the holder said it.
+    /// Does not check the signature; call `isAuthentic` for that.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         holder = try reader.bytes32()
@@ -59,7 +55,7 @@ package struct Holding: Hashable, Sendable {
         try reader.finish()
     }
 
-    /// Whether the holder signed it, for this mesh; its key was looked at with its certificate.
+    /// Verifies the signature. The holder's key must have been validated with its certificate.
     package func isAuthentic(in mesh: MeshID) -> Bool {
         VerifyingKey(holder).verify(
             signature, of: Self.body(holder, log, run: run), for: .holding, in: mesh)

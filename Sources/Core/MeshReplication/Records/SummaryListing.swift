@@ -2,19 +2,19 @@
 
 internal import MeshCore
 
-/// The seals that list one life, with its index in each.
+/// The lineage summaries (see `NodeGenerations`) that list one generation, with its index in each.
 ///
-/// Nearly every life has one seal, which is stored inline. A hostile node may sign very many.
+/// Nearly every generation has one summary, which is stored inline. A hostile node may sign many.
 struct SealListing: Hashable, Sendable {
     struct Place: Hashable {
         let seal: Life
         let index: Int
     }
 
-    /// The place in the lowest seal, so that equal listings are stored alike.
+    /// The position in the lowest summary, so that equal listings are stored alike.
     private var first: Place?
     private var others: [Life: Int] = [:]
-    /// The highest sequence number that a seal gives the life.
+    /// The highest sequence number that any summary lists for the generation.
     private(set) var end: UInt64 = 0
 
     var isEmpty: Bool { first == nil }
@@ -25,7 +25,7 @@ struct SealListing: Hashable, Sendable {
         first.map { predicate($0.seal, $0.index) } == true || others.contains { predicate($0, $1) }
     }
 
-    /// Adds a seal that is not listed yet.
+    /// The summary must not have been added before.
     mutating func add(seal: Life, index: Int, through: UInt64) {
         end = max(end, through)
         if let first, first.seal < seal { return others[seal] = index }
@@ -33,7 +33,7 @@ struct SealListing: Hashable, Sendable {
         first = Place(seal: seal, index: index)
     }
 
-    /// - Parameter through: The sequence number at an index of a remaining seal.
+    /// - Parameter through: Returns the sequence number at an index of a remaining summary.
     mutating func remove(seal: Life, through: (_ seal: Life, _ index: Int) -> UInt64) {
         if first?.seal == seal {
             first = others.min { $0.key < $1.key }.map { Place(seal: $0, index: $1) }

@@ -4,21 +4,18 @@ package import MeshCore
 internal import MeshCrypto
 package import MeshTrust
 
-/// A policy's name: the hash of its namespace and its content.
+/// Identifies a policy by the hash of its namespace and content.
 ///
-/// Every commit names the policy under which it was written, so it is judged by that one for ever,
-/// also where another policy of the same namespace was made on the other side of a cut.
+/// Every commit names the policy under which it was written and is always validated against that
+/// one, even if the namespace got another policy during a network partition.
 package struct PolicyID: Hashable, Comparable, Sendable {
-    /// The hash; zero for namespaces of the mesh itself, whose policies are built in.
     package let hash: Digest
 
-    /// The policy of a namespace of the mesh itself.
+    /// The ID of the fixed policies of built-in namespaces.
     package static let builtIn = PolicyID(.zero)
 
-    /// Takes a hash.
     package init(_ hash: Digest) { self.hash = hash }
 
-    /// Orders by hash.
     package static func < (lhs: PolicyID, rhs: PolicyID) -> Bool { lhs.hash < rhs.hash }
 }
 
@@ -27,16 +24,15 @@ extension PolicyID: CustomStringConvertible {
     package var description: String { String(hash.description.prefix(8)) }
 }
 
-/// The rules of one namespace; `PolicyDocument` is what an operator signs.
+/// Who stores a namespace, who may write it and how it merges. See also `PolicyDocument`.
 package struct NamespacePolicy: Hashable, Sendable {
-    /// The media type of a policy's record.
     package static let contentType = "application/vnd.mesh.policy"
-    /// The namespace that policies and other things of the mesh itself live in.
+    /// The built-in namespace for policies and other mesh-wide configuration.
     package static let meshNamespace = "_mesh"
-    /// Where policies are: for every node, in the mesh's own namespace.
+    /// The scope that stores the policies on every node.
     package static let scope = Scope(namespace: meshNamespace, audience: .all)
 
-    /// For whom the namespace's scopes are.
+    /// How a namespace is divided into scopes, which are the units of replication.
     package enum AudienceRule: Hashable, Sendable {
         /// One scope, held by every node.
         case all
@@ -44,8 +40,7 @@ package struct NamespacePolicy: Hashable, Sendable {
         case site
         /// One scope, for one group.
         case group(String)
-        /// A scope for each audience there is: for the mesh's own namespaces alone, never written
-        /// down.
+        /// A scope for every audience. Only built-in namespaces use this, so it has no encoding.
         case each
 
         /// The name in commands and JSON.
@@ -58,7 +53,6 @@ package struct NamespacePolicy: Hashable, Sendable {
             }
         }
 
-        /// Finds a rule by its name.
         package init?(name: String) {
             let parts = name.split(separator: ":", omittingEmptySubsequences: false)
             switch parts.count {
@@ -71,13 +65,12 @@ package struct NamespacePolicy: Hashable, Sendable {
         }
     }
 
-    /// Who may write.
     package enum Writers: UInt8, CaseIterable, Sendable {
-        /// Nodes granted to govern the scope.
+        /// Nodes with a `govern` grant for the scope.
         case central = 1
-        /// Nodes granted to write this very scope.
+        /// Nodes with a `write` grant for the scope.
         case site = 2
-        /// Nodes granted to write anything in the namespace.
+        /// Nodes with a `write` grant for any scope of the namespace.
         case any = 3
         /// No node: the namespace is retired.
         case nobody = 4
@@ -92,59 +85,53 @@ package struct NamespacePolicy: Hashable, Sendable {
             }
         }
 
-        /// Finds a rule by its name.
         package init?(name: String) {
             guard let rule = Self.allCases.first(where: { $0.name == name }) else { return nil }
             self = rule
         }
     }
 
-    /// For whom.
     package let audience: AudienceRule
-    /// By whom.
     package let writers: Writers
-    /// Merged how.
     package let merge: MergeKind
 
-    /// Names a policy.
     package init(audience: AudienceRule, writers: Writers, merge: MergeKind) {
         self.audience = audience
         self.writers = writers
         self.merge = merge
     }
 
-    /// The policy of the mesh's own namespace, which no record can change.
+    /// The policy of `meshNamespace`, which no record can change.
     package static let mesh = NamespacePolicy(audience: .all, writers: .central, merge: .log)
 
-    /// The namespace of signed releases: anybody may bring one, since it proves itself.
+    /// For content releases. Any node may publish one, because it has its own signatures.
     package static let content = NamespacePolicy(audience: .each, writers: .any, merge: .log)
 
-    /// The namespace of revocations: anybody may bring one, since it proves itself.
+    /// For revocations. Any node may publish one, because it has its own signature.
     package static let revocations = NamespacePolicy(audience: .all, writers: .any, merge: .log)
 
-    /// The namespace in which the servers of a site tell each other of the tokens of its apps:
-    /// nobody can change or delete what is there.
+    /// For a site's client tokens, whose records can be neither changed nor deleted.
     package static let tokens = NamespacePolicy(audience: .site, writers: .site, merge: .log)
 
-    /// The namespace in which the servers of a site say how far they are.
+    /// For the status records of a site's servers.
     package static let status = NamespacePolicy(audience: .site, writers: .site, merge: .register)
 
-    /// The namespace in which the centre says, now and then, that it is there.
+    /// For the centre's periodic heartbeat.
     package static let fresh = NamespacePolicy(audience: .all, writers: .central, merge: .register)
 
-    /// The namespace of purge lists.
     package static let purgeLists = NamespacePolicy(
         audience: .each, writers: .central, merge: .register)
 
-    /// Where the centre says by which fields the records of other namespaces are found.
+    /// Holds the index definitions of other namespaces.
     package static let indexNamespace = "_indexes"
-    /// Where it says what their values have to be.
+    /// Holds the schemas of other namespaces' values.
     package static let schemaNamespace = "_schemas"
-    /// Where it keeps statements that others may run.
+    /// Holds the named SQL statements that clients may run.
     package static let statementNamespace = "_statements"
-    /// What a token names that may write statements of its own; nothing is kept there.
+    /// A pseudo-namespace without records. A token with a grant for it may run arbitrary SQL
+    /// queries.
     package static let sqlGrant = "_sql"
-    /// The policy of these.
+    /// The policy of the index, schema and statement namespaces.
     package static let indexes = NamespacePolicy(
         audience: .all, writers: .central, merge: .register)
 
@@ -153,7 +140,7 @@ package struct NamespacePolicy: Hashable, Sendable {
         try RecordKey("namespaces/\(namespace)")
     }
 
-    /// The namespace whose policy lives under `key`; nil for another kind of record.
+    /// The inverse of `key(of:)`. Returns nil if the key is not that of a policy.
     package static func namespace(of key: RecordKey) -> String? {
         let parts = key.description.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count == 2, parts[0] == "namespaces", Name.isValidNamespace(parts[1]) else {
@@ -162,7 +149,7 @@ package struct NamespacePolicy: Hashable, Sendable {
         return String(parts[1])
     }
 
-    /// The bytes that its name is a hash of, and that a document carries.
+    /// The bytes that `PolicyID` hashes and that a `PolicyDocument` contains.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         switch audience {
@@ -179,7 +166,6 @@ package struct NamespacePolicy: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes a policy.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         switch try reader.u8() {
@@ -196,7 +182,7 @@ package struct NamespacePolicy: Hashable, Sendable {
         try reader.finish()
     }
 
-    /// The scope of this namespace for a node's request: its own site's unless another is named.
+    /// The namespace's scope for a site. `site` matters only under `AudienceRule.site`.
     package func scope(of namespace: String, site: String) -> Scope {
         switch audience {
         case .all, .each: Scope(namespace: namespace, audience: .all)
@@ -205,7 +191,7 @@ package struct NamespacePolicy: Hashable, Sendable {
         }
     }
 
-    /// Whether the namespace has such a scope.
+    /// Whether the audience rule allows a scope.
     package func has(_ scope: Scope) -> Bool {
         switch (audience, scope.audience) {
         case (.all, .all), (.site, .site), (.each, _): true
@@ -214,7 +200,6 @@ package struct NamespacePolicy: Hashable, Sendable {
         }
     }
 
-    /// The policy's name in a mesh, as the policy of a namespace.
     package func id(for namespace: String, in mesh: MeshID) -> PolicyID {
         var writer = WireWriter()
         writer.short(namespace.utf8)
@@ -223,7 +208,7 @@ package struct NamespacePolicy: Hashable, Sendable {
             Blake2b.hash(SigningContext.policy.message(mesh: mesh, body: writer.bytes)))
     }
 
-    /// Whether a node may write to a scope of this namespace: its certificates add up.
+    /// Whether any of a node's certificates allows it to write to a scope of this namespace.
     package func admits(_ certificates: [Certificate], to scope: Scope) -> Bool {
         certificates.contains { admits($0, to: scope) }
     }

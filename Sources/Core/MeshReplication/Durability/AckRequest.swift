@@ -2,31 +2,26 @@
 
 package import MeshCore
 
-/// Asks how far a log is held. Layout: the article `Acknowledgements`.
+/// Asks a peer for a `ReplicaAck` of a log. The article `Acknowledgements` has the layout.
 package struct WantMessage: Hashable, Sendable {
-    /// On whose disk.
     package enum Whose: UInt8, Sendable {
-        /// The receiver's.
+        /// The receiver should acknowledge the log itself.
         case receiver = 0
-        /// The centre's, which the receiver asks.
+        /// The receiver should obtain an acknowledgement from a central server.
         case centre = 1
     }
 
-    /// Which log.
     package let log: LogName
-    /// How far it is to be held before the answer.
+    /// The acknowledgement is sent once the log is stored up to this sequence number.
     package let through: UInt64
-    /// By whom.
     package let whose: Whose
 
-    /// Asks.
     package init(_ log: LogName, through: UInt64, _ whose: Whose) {
         self.log = log
         self.through = through
         self.whose = whose
     }
 
-    /// The fields in order.
     package var encoded: [UInt8] {
         var writer = WireWriter(reserving: 128)
         writer.scope(log.scope)
@@ -36,7 +31,6 @@ package struct WantMessage: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes exactly one.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         log = LogName(scope: try reader.scope(), author: try reader.author())

@@ -2,39 +2,37 @@
 
 package import MeshCore
 
+/// How a node updates its cell, which holds its own contribution to a replicated counter.
 extension CounterCell {
-    /// A cell with who wrote it.
+    /// A cell together with its author.
     package struct Written: Sendable {
-        /// Its author.
         package let author: Author
-        /// The cell.
         package let cell: CounterCell
 
-        /// Names both.
         package init(_ author: Author, _ cell: CounterCell) {
             (self.author, self.cell) = (author, cell)
         }
     }
 
-    /// The cell that a node writes for one more increment.
+    /// Returns the cell that a node writes to apply one more increment.
+    ///
+    /// The new cell absorbs the node's live cells. A cell stays live beside it only if it comes
+    /// from a fork, makes claims about the current generation without being written by it, or does
+    /// not fit.
     ///
     /// - Parameters:
-    ///   - increment: what is added.
-    ///   - receiver: who may take more of the counter from now on, and how much; then the increment
-    ///     adds nothing. Nil for all others.
-    ///   - author: the node, and the life in which it writes.
-    ///   - cells: all that live. The new one counts all that the node's own count, but for what a
-    ///     machine took under numbers that were taken, what others say of this very life, and lives
-    ///     for which it has no room: such a cell goes on to live beside it.
-    ///   - isComplete: false if newer cells, or those of other nodes, may be missing. The cells of
-    ///     earlier lives then stay as they are: joining them would sign an outdated state again,
+    ///   - receiver: Rights to give to another node. The increment's amount is then zero.
+    ///   - author: The node and its current writer generation.
+    ///   - cells: All live cells of the counter.
+    ///   - isComplete: False if newer cells, or those of other nodes, may be missing. Cells of
+    ///     earlier generations then stay separate: joining them would sign an outdated state again,
     ///     and could unlist an increment that a missing cell lists too.
     package static func grown(
         by increment: Increment, for receiver: Transfer? = nil, of author: Author,
         beside cells: [Written], isComplete: Bool = true
     ) -> CounterCell {
         var (joined, apart) = (CounterCell([]), cells.filter { $0.author.node != author.node })
-        // The present life's own state first, then the longest, of which others are likely a part.
+        // Start with the current generation's cell, then the longest, which likely includes others.
         let own = cells.filter { $0.author.node == author.node }.sorted { one, other in
             let (mine, theirs) = (one.size(for: author), other.size(for: author))
             return mine > theirs
@@ -70,7 +68,7 @@ extension CounterCell {
         return joined
     }
 
-    /// Adds transfers to a cell that `grown` has just returned; nil if they exceed its limits.
+    /// Adds transfers to a result of `incremented`. Returns nil if they exceed the cell's limits.
     package func giving(_ transfers: [Transfer]) -> CounterCell? {
         guard var entry = entries.last else { return nil }
         for transfer in transfers { entry.transfer(transfer) }
@@ -84,7 +82,7 @@ extension CounterCell {
         entries.reduce(0) { $0 + $1.transfers.count } <= CounterSpecification.transfersMax
     }
 
-    /// Of each life the later state; of the present life what it wrote itself.
+    /// Takes the later state of each generation, but for `generation` only a state that it wrote.
     private func joining(_ other: Written, keeping life: Life) -> CounterCell {
         var all = self
         all.cancellations += other.cell.cancellations.filter { !cancellations.contains($0) }
@@ -97,7 +95,7 @@ extension CounterCell {
         for entry in other.cell.entries where entry.count > 0 {
             if entry.life == life, other.author.life != life { continue }
             guard let place = places[entry.life] else {
-                // Earlier lives stand first, in the order that they have: the first make way first.
+                // Earlier generations go first, in their order, because `trim` starts at the front.
                 all.entries.insert(entry, at: next)
                 next += 1
                 continue
@@ -116,8 +114,8 @@ extension CounterCell {
         return all
     }
 
-    /// Names no more increments than there is room for. One that another life names too stays named
-    /// as long as there is room, since it would be counted twice otherwise.
+    /// Shortens the recent lists to their limit. An increment that is also listed elsewhere moves
+    /// to `shared`, because it would otherwise count twice.
     private mutating func trim(beside others: [Written]) {
         var left = entries.reduce(0) { $0 + $1.recent.count } - CounterSpecification.recentMax
         for index in entries.indices {
@@ -148,7 +146,7 @@ extension CounterCell {
         dropShared(beside: others)
     }
 
-    /// Who else names an increment, by the place of its cell; −1 for another life of this one.
+    /// The index of another cell that lists an increment, or -1 for another entry of this cell.
     private func namer(
         of increment: Increment, besides index: Int, _ others: [Written]
     ) -> Int? {
@@ -159,8 +157,8 @@ extension CounterCell {
         return isOwn ? -1 : nil
     }
 
-    /// Whoever has most of the shared increments makes way, so that nobody who names very many
-    /// pushes out what another had in common with this node.
+    /// Shortens the shared lists to their limit. It evicts from the cell with the most shared
+    /// increments first, so that a hostile node cannot crowd out those of other nodes.
     private mutating func dropShared(beside others: [Written]) {
         let count = entries.reduce(0) { $0 + $1.shared.count }
         guard count > CounterSpecification.sharedMax else { return }
@@ -171,7 +169,7 @@ extension CounterCell {
             }
         }
         for _ in CounterSpecification.sharedMax..<count {
-            // What nobody names any more goes first.
+            // Increments that no other cell lists any more go first.
             let groups = Dictionary(grouping: namers.indices) { namers[$0].namer }
             let largest = groups.max { one, other in
                 (one.key == .max ? 1 : 0, one.value.count, one.key)
@@ -183,10 +181,10 @@ extension CounterCell {
         }
     }
 
-    /// A cell that lost its place, as the node writes it again in a life that begins for it.
+    /// Rewrites a cell that lost a fork, in a new generation.
     ///
-    /// - Parameter standing: the cells of the same node that stand.
-    /// - Returns: nil if they count all of it.
+    /// - Parameter winners: The live cells of the same node.
+    /// - Returns: Nil if they already include all its increments.
     package func again(beside standing: [CounterCell], in life: Life) -> CounterCell? {
         let isCounted = entries.allSatisfy { entry in
             entry.count == 0
@@ -196,7 +194,7 @@ extension CounterCell {
         }
         if isCounted { return nil }
         var all = entries.filter { $0.count > 0 && $0.life != life }
-        // The oldest make way where a cell has all the lives that there is room for.
+        // Drop the oldest generation if the cell is full.
         all = Array(all.suffix(CounterSpecification.livesMax - 1))
         return CounterCell(all + [Entry(life: life)])
     }
@@ -205,7 +203,7 @@ extension CounterCell {
 extension CounterCell.Entry {
     mutating func transfer(_ more: CounterCell.Transfer) {
         if let place = transfers.firstIndex(where: { $0.receiver == more.receiver }) {
-            // Beyond what a counter holds the cell is none, and is not written.
+            // A cell whose total exceeds `amountMax` is invalid and is never written.
             // Bounded: both are below 2^53.
             transfers[place].amount += more.amount
         } else {
@@ -216,7 +214,7 @@ extension CounterCell.Entry {
 }
 
 extension CounterCell.Written {
-    /// By what cells of one node are put in order before they are joined.
+    /// The sort key of a node's cells. The greatest is joined first.
     fileprivate func size(for author: Author) -> (Int, UInt64, Int) {
         (
             self.author.life == author.life ? 1 : 0, cell.entries.reduce(0) { $0 &+ $1.count },

@@ -3,30 +3,26 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// The name that an app gave a request, as its records carry it: a retry at a neighbour that has
-/// them finds the first answer, and two records of one write are shown once.
+/// A record extension that identifies the client request which wrote the record.
 ///
-/// It decides nothing of what is valid or replaced: whoever does not know it passes over it.
-/// Layout: the article `RecordFormat`.
+/// With it, another server can return the original response to a retry, and a write that two
+/// servers applied is shown once. It affects neither validity nor merging, so a server may ignore
+/// it. The article `RecordFormat` has the layout.
 package struct RequestName: Hashable, Sendable {
-    /// The tag of the extension.
     package static let tag: UInt8 = 129
-    /// Bytes of a name.
     package static let byteCount = 16
-    /// Bytes of the extension with its tag and length.
+    /// The size of the extension, including its tag and length.
     package static let fieldByteCount = 24
-    /// Most writes of one request.
     package static let writesMax = 1024
 
-    /// What an app calls a request, so that no two apps call theirs the same.
+    /// The hash of the idempotency key, which is qualified by the client so that it is unique.
     package let name: [UInt8]
-    /// Which of the request's writes the record is of, and how many there are.
+    /// The position of this write among the request's `count` writes.
     package let index: Int
     package let count: Int
-    /// Whether the key was new to the server that took it.
+    /// Whether the write created the record's key, as far as the writing server knew.
     package let isNew: Bool
 
-    /// Names a request's write.
     package init(name: [UInt8], index: Int, count: Int, isNew: Bool) {
         self.name = name
         self.index = index
@@ -34,12 +30,12 @@ package struct RequestName: Hashable, Sendable {
         self.isNew = isNew
     }
 
-    /// A name as records carry it.
+    /// Hashes a qualified idempotency key.
     package static func name(of text: String) -> [UInt8] {
         Array(Blake2b.hash(Array(text.utf8)).array.prefix(byteCount))
     }
 
-    /// What a record carries; nil for none, or for what this version can't read.
+    /// Returns nil if the extension is absent or malformed.
     package init?(_ extensions: Extensions) {
         guard let field = extensions.fields.first(where: { $0.tag == Self.tag }) else {
             return nil
@@ -58,7 +54,6 @@ package struct RequestName: Hashable, Sendable {
         } catch { return nil }
     }
 
-    /// The extension.
     package var field: Extensions.Field {
         var writer = WireWriter(reserving: 21)
         writer.append(name)
@@ -70,15 +65,15 @@ package struct RequestName: Hashable, Sendable {
 }
 
 extension Record {
-    /// Whether the record tells a neighbour of a request that a client may retry there.
+    /// Whether other servers need the record to recognise a client's retry.
     package var carriesIdempotencyKeys: Bool {
         extensions[RequestFingerprint.tag] != nil
             || (contentType.isEmpty && (try? CounterCell(decoding: body)) != nil)
     }
 }
 
-/// A write that has a name, whoever took it: two records of one key that are equal in this are of
-/// one write that two servers took.
+/// Identifies a write that has an idempotency key, whichever server applied it. Two records of one
+/// key with equal values of this type are duplicates.
 package struct OneWrite: Hashable, Sendable {
     private let name: [UInt8]
     private let index: Int
@@ -88,7 +83,7 @@ package struct OneWrite: Hashable, Sendable {
     private let contentType: String
     private let body: [UInt8]
 
-    /// The write that a record is of; nil where it has no name.
+    /// Returns nil if the record has no `RequestInfo`.
     package init?(_ record: Record, _ merge: MergeKind) {
         guard !record.extensions.fields.isEmpty, let carried = RequestName(record.extensions)
         else { return nil }

@@ -3,32 +3,27 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// Writes of this server's apps that wait until other servers hold them too.
+/// Tracks local writes that wait until enough replicas have acknowledged them.
 ///
-/// A value: what happens goes in, what is to be done comes out. The article `Acknowledgements`.
+/// This is a state machine without I/O. It requests acks, repeats the requests, and completes a
+/// write at its `AckLevel` or its deadline. An ack counts only if its commit hash matches what this
+/// server wrote. See the article `Acknowledgements`.
 package struct Acknowledgements: Sendable {
-    /// Most writes that wait.
     package static let waitingMax = 4096
-    /// Most own commits whose names are remembered.
+    /// How many recent local commits are remembered for checking acks.
     package static let commitsMax = 4096
-    /// Most logs of which is remembered who holds them.
+    /// For how many logs acks are remembered.
     package static let logsMax = 256
-    /// How often is asked again for what has not come.
     package static let askInterval = Duration.milliseconds(500)
 
-    /// A write that is to be acknowledged.
     package struct Want: Sendable {
-        /// Names it among those that wait.
         package let number: UInt64
-        /// Its place: the log of this server, and how far that must be held.
+        /// Replicas must store this log up to the sequence number `through`.
         package let log: LogName
         package let through: UInt64
-        /// By whom.
         package let level: AckLevel
-        /// When the app's patience ends.
         package let until: Instant
 
-        /// Describes a write.
         package init(
             number: UInt64, log: LogName, through: UInt64, level: AckLevel, until: Instant
         ) {
@@ -40,49 +35,42 @@ package struct Acknowledgements: Sendable {
         }
     }
 
-    /// What a holder counts for, by its certificate.
+    /// Which levels a replica's acks count towards, according to its certificate.
     package struct Standing: Hashable, Sendable {
-        /// Whether it is of this server's site.
         package let isNear: Bool
-        /// Whether it is of the centre.
         package let isCentral: Bool
 
-        /// Says what a holder counts for.
         package init(isNear: Bool, isCentral: Bool) {
             self.isNear = isNear
             self.isCentral = isCentral
         }
     }
 
-    /// Who holds a write.
+    /// Which servers store a write, and whether they satisfy its level.
     package struct Reached: Hashable, Sendable {
-        /// Servers that said so, this one first.
+        /// This server, followed by those that have acknowledged the write.
         package let holders: [NodeID]
-        /// Whether they are as many as were asked for.
         package let isMet: Bool
 
-        /// Says who.
         package init(holders: [NodeID], isMet: Bool) {
             self.holders = holders
             self.isMet = isMet
         }
     }
 
-    /// What is to be done.
     package enum Effect: Hashable, Sendable {
-        /// Ask servers that count for a level.
+        /// Request acks from the servers that count towards the level.
         case ask(LogName, through: UInt64, AckLevel)
-        /// Look up where a log of this server ends, and by which commit.
+        /// Read the log's last sequence number and commit hash, and pass them to `setLogEnd`.
         case measure(LogName)
-        /// A write waits no longer.
+        /// The write with this number has reached its level or its deadline.
         case answer(UInt64, Reached)
     }
 
-    /// What became of a word of a holder.
     package enum Verdict: Hashable, Sendable {
-        /// It counts, or is known already.
+        /// The ack was recorded, or was already known.
         case counts
-        /// This server wrote something else there, or does not know any more what.
+        /// This server wrote another commit at that sequence number, or no longer remembers which.
         case otherCommit
     }
 
@@ -93,23 +81,21 @@ package struct Acknowledgements: Sendable {
     private let mesh: MeshID
     private var waiting: [LogName: [Want]] = [:]
     private var waitingCount = 0
-    /// What was asked for last, and when.
+    /// The latest ack request for each log and level.
     private var asked: [LogName: [AckLevel: (through: UInt64, at: Instant)]] = [:]
     private var holders: [LogName: Holders] = [:]
-    /// Own commits, the oldest first, in all and of each log.
+    /// The log of each header in `commits`, oldest first, for eviction.
     private var order: ArraySlice<LogName> = []
     private var commits: [LogName: ArraySlice<CommitHeader>] = [:]
-    /// Ends of own logs that were looked up.
     private var measured: [LogName: (through: UInt64, commit: Digest)] = [:]
 
-    /// Begins with no write.
     package init(own: NodeID, isCentral: Bool, mesh: MeshID) {
         self.own = own
         standing = Standing(isNear: true, isCentral: isCentral)
         self.mesh = mesh
     }
 
-    /// A commit of this server is on its disk.
+    /// Records a local commit that has become durable.
     package mutating func wrote(_ header: CommitHeader) {
         order.append(header.log)
         commits[header.log, default: []].append(header)
@@ -118,7 +104,7 @@ package struct Acknowledgements: Sendable {
         if commits[oldest]?.isEmpty == true { commits[oldest] = nil }
     }
 
-    /// The commit of a log in which a place is.
+    /// Finds the remembered commit that contains a sequence number.
     private func commit(_ log: LogName, at place: UInt64) -> CommitHeader? {
         guard let list = commits[log] else { return nil }
         var (low, high) = (list.startIndex, list.endIndex)
@@ -130,9 +116,7 @@ package struct Acknowledgements: Sendable {
         return list[low]
     }
 
-    /// A write is to be acknowledged.
-    ///
-    /// - Returns: nil where too many wait: what is known is all that can be said.
+    /// Starts waiting for acks of a write. Returns nil if too many writes are waiting already.
     package mutating func want(_ want: Want, now: Instant) -> [Effect]? {
         let known: Holders = holders[want.log] ?? [:]
         if isMet(want.level, at: want.through, by: known) || want.until <= now {
@@ -141,7 +125,7 @@ package struct Acknowledgements: Sendable {
         guard waitingCount < Self.waitingMax else { return nil }
         waitingCount += 1
         waiting[want.log, default: []].append(want)
-        // Holders say how far whole commits go.
+        // Replicas acknowledge only whole commits.
         let commit = commit(want.log, at: want.through)
         var effects: [Effect] = commit == nil ? [.measure(want.log)] : []
         let through = commit?.last ?? want.through
@@ -152,7 +136,6 @@ package struct Acknowledgements: Sendable {
         return effects
     }
 
-    /// Who is known to hold a log so far; this server does.
     package func reached(_ log: LogName, _ through: UInt64, level: AckLevel) -> Reached {
         reached(level, at: through, by: holders[log] ?? [:])
     }
@@ -185,14 +168,14 @@ package struct Acknowledgements: Sendable {
         waiting[log]?.contains { $0.through <= through && $0.level == level } ?? false
     }
 
-    /// Whether a holder's word would say nothing that is not known.
+    /// Whether earlier acks of the same replica already cover this one.
     package func knows(_ holding: Holding) -> Bool {
         holders[holding.log]?[holding.holder].map {
             $0.run.through >= holding.run.through && $0.run.after <= holding.run.after
         } ?? false
     }
 
-    /// A holder says how far it holds a log of this server; that it said so is proven.
+    /// Records an ack of a local log. The caller must have verified its signature.
     package mutating func hear(
         _ holding: Holding, from standing: Standing
     ) -> (verdict: Verdict, effects: [Effect]) {
@@ -212,7 +195,7 @@ package struct Acknowledgements: Sendable {
         if holders[log] == nil, holders.count >= Self.logsMax {
             holders = holders.filter { waiting[$0.key] != nil }
         }
-        // Of one history: what it said before, up to where this begins, stands.
+        // Extend the replica's earlier range if no gap separates it from this one.
         let before = holders[log]?[holding.holder].flatMap {
             $0.run.through >= run.after ? $0.run.after : nil
         }
@@ -222,21 +205,21 @@ package struct Acknowledgements: Sendable {
         return (.counts, answer(in: log, expiringAt: nil))
     }
 
-    /// Whether a write in a log waits.
     package func isWaiting(_ log: LogName) -> Bool { waiting[log] != nil }
 
-    /// What a server said counts no more: it was taken out, or is back, maybe with another disk.
+    /// Discards the acks of a server that was removed, or that has returned, perhaps with another
+    /// disk.
     package mutating func forget(_ node: NodeID) {
         for log in holders.keys { holders[log]?[node] = nil }
     }
 
-    /// Where a log of this server ends was looked up.
+    /// Takes the result of `Effect.readLogEnd`.
     package mutating func ends(_ log: LogName, at through: UInt64, with commit: Digest) {
         if measured[log] == nil, measured.count >= Self.logsMax { measured = [:] }
         measured[log] = (through, commit)
     }
 
-    /// Answers the writes of a log that have reached their level or their deadline.
+    /// Completes the writes of a log that have reached their level or their deadline.
     private mutating func answer(in log: LogName, expiringAt now: Instant?) -> [Effect] {
         guard var wants = waiting.removeValue(forKey: log) else { return [] }
         let known: Holders = holders[log] ?? [:]
@@ -252,7 +235,7 @@ package struct Acknowledgements: Sendable {
         return effects
     }
 
-    /// Time goes by: patience ends, and what has not come is asked for again.
+    /// Completes the writes that have timed out, and repeats outstanding ack requests.
     package mutating func tick(now: Instant) -> [Effect] {
         if waiting.isEmpty { return [] }
         var effects: [Effect] = []

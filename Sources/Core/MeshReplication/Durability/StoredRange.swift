@@ -2,22 +2,19 @@
 
 package import MeshCore
 
-/// Places of a log that are on a disk: those after one, up to the end of a commit.
+/// The sequence numbers `(after, through]` of a log that a replica has on its disk.
 package struct HeldRun: Hashable, Sendable {
-    /// The place before the first.
     package let after: UInt64
-    /// The last.
     package let through: UInt64
-    /// The commit that ends there: it names the one before it, and so on to the first.
+    /// The hash of the commit that ends at `through`. Commits form a hash chain, so it identifies
+    /// all earlier ones too.
     package let commit: Digest
 
-    /// Says which.
     package init(after: UInt64, through: UInt64, commit: Digest) {
         self.after = after
         self.through = through
         self.commit = commit
     }
 
-    /// Whether a place is among them.
     package func holds(_ place: UInt64) -> Bool { after < place && place <= through }
 }
