@@ -9,11 +9,11 @@ import MeshMembership
 import MeshReplication
 import MeshTrust
 
-/// A whole engine under a script of bytes: peers with good certificates link, say well-formed things
-/// in any order, and leave; its store, of which nothing is real here, answers late or never.
+/// Fuzzes the engine by interpreting the input as a script of events.
 ///
-/// The bytes choose what happens and in which order, so that a coverage-guided fuzzer finds its way
-/// through the machines. Nothing may trap, no limit may be broken, and time goes on.
+/// Peers with valid certificates connect, send well-formed messages in any order and disconnect. A
+/// fake store responds late or never. The engine must not trap or exceed a limit, and must
+/// eventually respond to a request to leave the mesh.
 struct EngineScript {
     private var script: ArraySlice<UInt8>
     private var engine: Engine
@@ -21,7 +21,7 @@ struct EngineScript {
     private var links: [LinkID] = []
     private var linkCount: UInt64 = 0
     private var asked: [Effect] = []
-    /// Whether the node is to leave, and waits to hear whether it may.
+    /// Whether a request to leave the mesh awaits its response.
     private var isLeaving = false
 
     init(_ bytes: [UInt8]) {
@@ -41,7 +41,7 @@ struct EngineScript {
             if let broken = engine.brokenLimit { preconditionFailure("broken: \(broken)") }
         }
         for _ in 0..<20 { tick(seconds: 3) }
-        precondition(!isLeaving, "whoever asked is never answered")
+        precondition(!isLeaving, "the request to leave got no response")
         _ = (engine.peers, engine.addresses, engine.doubles, engine.membership.members)
     }
 
@@ -61,7 +61,7 @@ struct EngineScript {
                 .store(.findCertificates), .store(.verifyRevocation):
                 asked.append(effect)
             case .handedOver:
-                precondition(isLeaving, "nobody asked whether this node may leave")
+                precondition(isLeaving, "a handover finished without a request")
                 isLeaving = false
             default: break
             }
@@ -166,7 +166,7 @@ struct EngineScript {
             author: Author(node: person().certificate.node, life: Life(UInt64(byte() % 4))))
     }
 
-    /// A turn of a peer that compares an index of its own, or bytes.
+    /// One of the first three messages of a real anti-entropy round, or arbitrary bytes.
     private mutating func turn() -> [UInt8] {
         let (mine, theirs) = (StandingIndex(number()), StandingIndex(number()))
         let kind = byte() & 3
@@ -218,7 +218,7 @@ struct EngineScript {
             through: first, commits: [commit])
     }
 
-    /// This node's own commits are durable.
+    /// Reports a durable local commit to the engine.
     private mutating func own() {
         let message = commits()
         let author = Author(node: Self.people[0].certificate.node, life: message.author.life)
@@ -234,7 +234,7 @@ struct EngineScript {
 
     private mutating func answer() {
         guard !asked.isEmpty else { return }
-        // In order for each link, as the lane of the store does it.
+        // Requests complete in order, as on the real store's queue.
         switch asked.removeFirst() {
         case .store(.compare(let id, let session, let turn)): compare(id, session, turn)
         case .ingest(let id, let ticket): give(.ingested(id, ticket, outcome(of: ticket.message)))
@@ -295,7 +295,7 @@ struct EngineScript {
         return outcome
     }
 
-    // MARK: Who there is
+    // MARK: Fixtures
 
     struct Person {
         let key: SigningKey
@@ -315,7 +315,7 @@ struct EngineScript {
     private static let root = RootDocument(
         name: "fuzz", created: 0, threshold: 1, roots: [master], enrol: [master.publicKey.id],
         revoke: [master.publicKey.id])
-    /// The node itself, two neighbours of which one has the other's name, a far one, the centre.
+    /// This node, two neighbours with the same name, a node of another site and a central one.
     static let people: [Person] = [
         ("s", "own"), ("s", "till"), ("s", "till"), ("t", "far"), ("hq", "centre"),
     ].enumerated().map { place, name in
@@ -338,7 +338,7 @@ struct EngineScript {
     ).encoded
 }
 
-/// An index of one log that stands still.
+/// An index with one log that never changes.
 struct StandingIndex: RecordIndex {
     private static let scope = Scope(namespace: "a", audience: .all)
     private let frontier: UInt64

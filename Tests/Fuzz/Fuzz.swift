@@ -11,9 +11,9 @@ import MeshReplication
 import MeshRules
 import MeshTrust
 
-/// Decoders of bytes from outside, by name; `FUZZ_TARGET` chooses one.
+/// The fuzz targets for untrusted input, of which `FUZZ_TARGET` selects one.
 ///
-/// None may trap on any bytes, and what is accepted must be written again as the same bytes.
+/// None may trap, and accepted input must re-encode to the same bytes.
 private let targets: [String: @Sendable ([UInt8]) -> Void] = [
     "json": { fuzzJSON($0) },
     "schema": { fuzzSchema($0) },
@@ -100,7 +100,7 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
         if let turn = try? SyncTurn(decoding: bytes) { check(turn.encoded, bytes) }
     },
     "probe": { bytes in
-        // A rumour of an unknown kind is passed over, so only what is understood is written again.
+        // Decoding skips unknown kinds of gossip, so compare values instead of bytes.
         guard let message = try? ProbeMessage(decoding: bytes) else { return }
         precondition((try? ProbeMessage(decoding: message.encoded)) == message, "read as written")
     },
@@ -151,7 +151,7 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
     },
 ]
 
-/// Admission verifies the signature, so everything behind it is tried without one.
+/// The fuzzer cannot produce signatures, so this also decodes without verifying them.
 private func fuzzErasure(_ bytes: [UInt8]) {
     _ = try? Erasure(decoding: bytes, root: Fixed.root)
     guard let erasure = try? Erasure(verified: bytes) else { return }
@@ -163,10 +163,10 @@ private func fuzzErasure(_ bytes: [UInt8]) {
 }
 
 private func check(_ written: [UInt8], _ read: [UInt8]) {
-    precondition(written == read, "what was accepted is written as other bytes")
+    precondition(written == read, "accepted input re-encodes to different bytes")
 }
 
-/// A mesh and an index that stand still, for the decoders that need one.
+/// A fixed mesh and record index, for the targets that need them.
 private struct Fixed: RecordIndex {
     static let scope = Scope(namespace: "a", audience: .all)
     static let author = Author(node: NodeID(Blake2b.hash([1]).bytes), life: Life(1))

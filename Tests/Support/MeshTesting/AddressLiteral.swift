@@ -2,11 +2,11 @@
 
 public import MeshCore
 
-/// Addresses in tests are written as they are read.
+/// Lets tests write addresses as string literals.
 extension Address: ExpressibleByStringInterpolation {
-    /// Takes an address that a test gives.
+    /// Traps if the text is not a valid address.
     public init(stringLiteral text: String) {
-        guard let address = Address(text) else { preconditionFailure("'\(text)' is no address") }
+        guard let address = Address(text) else { preconditionFailure("'\(text)' is not an address") }
         self = address
     }
 }

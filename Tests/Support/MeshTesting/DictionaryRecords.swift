@@ -9,9 +9,9 @@ package import MeshStore
 package import MeshTrust
 internal import Synchronization
 
-/// Records in a few dictionaries: the port's meaning, with which every database is compared.
+/// An in-memory reference implementation of `RecordStore`, with which tests compare the databases.
 ///
-/// Nothing here is fast or durable; digests are computed from nothing each time they are asked for.
+/// It is neither fast nor durable, and recomputes digests on every read.
 package final class DictionaryRecords: RecordStore {
     private let state: Mutex<State>
     private let root: RootDocument
@@ -80,7 +80,7 @@ package final class DictionaryRecords: RecordStore {
 
     private let nextError = Mutex<(@Sendable () -> StoreError)?>(nil)
 
-    /// Has the next transaction fail, and none after it; `error` is called while it runs.
+    /// Makes only the next transaction fail. `error` is called during that transaction.
     package func failOnce(_ error: @escaping @Sendable () -> StoreError) {
         nextError.withLock { $0 = error }
     }
@@ -266,7 +266,7 @@ extension DictionaryRecords.State {
 }
 
 extension TestMesh {
-    /// A store whose records lie in dictionaries.
+    /// Creates a store that is backed by `DictionaryRecords`.
     package func dictionaryStore(
         _ identity: DataDirectory.Identity, _ records: DictionaryRecords? = nil
     ) throws -> Store {

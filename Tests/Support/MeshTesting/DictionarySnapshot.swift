@@ -7,7 +7,7 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// One state of the dictionaries.
+/// A read snapshot of the in-memory reference store, which answers every query by a full scan.
 final class DictionarySnapshot: RecordSnapshot {
     let state: DictionaryRecords.State
     private let root: RootDocument
@@ -245,7 +245,7 @@ final class DictionarySnapshot: RecordSnapshot {
         return isBound || isTrace(position.column) ? position : nil
     }
 
-    /// Whether something stands at a position.
+    /// Whether any record or removal notice has this feed position.
     private func isTrace(_ number: UInt64) -> Bool {
         state.notices.values.contains(number)
             || state.logs.values.contains { log in
@@ -345,7 +345,7 @@ final class DictionarySnapshot: RecordSnapshot {
     }
     func byteCount() -> Int { 0 }
 
-    // MARK: Index of digests, from nothing
+    // MARK: RecordIndex
 
     func scopes() -> [Scope] {
         Set(state.logs.filter { $0.value.end != nil }.keys.map(\.scope)).sorted()

@@ -7,7 +7,7 @@ internal import MeshRules
 package import MeshStore
 internal import MeshTrust
 
-/// A node with a valid certificate that signs what it likes.
+/// Builds and signs arbitrary commits, valid or not, as a peer with a valid certificate.
 package struct PeerWriter {
     package let identity: DataDirectory.Identity
     package let author: Author
@@ -62,7 +62,7 @@ package struct PeerWriter {
         ])
     }
 
-    /// Commits as a run that follows what is before the first.
+    /// A message that advances the receiver's frontier to the end of the last commit.
     package func run(_ commits: [Commit], after: UInt64? = nil) -> CommitsMessage {
         let (first, last) = (commits[0].header, commits[commits.count - 1].header)
         return CommitsMessage(
@@ -70,7 +70,7 @@ package struct PeerWriter {
             through: last.last, commits: commits)
     }
 
-    /// Commits as places to fill.
+    /// A message that supplies commits without advancing the receiver's frontier.
     package func fill(_ commits: [Commit]) -> CommitsMessage {
         CommitsMessage(
             scope: commits[0].header.scope, author: author, after: 0, through: 0, commits: commits)
@@ -78,20 +78,19 @@ package struct PeerWriter {
 }
 
 extension Store {
-    /// Judges one message as it would come over a link.
+    /// Encodes, decodes and ingests a message, as if it had arrived over a link.
     package func take(_ message: CommitsMessage) async throws -> IngestOutcome {
         let decoded = try CommitsMessage(decoding: message.encoded)
         guard let outcome = try await ingest([decoded]).first else { throw StoreError.closed }
         return outcome
     }
 
-    /// Every value of a key, the first first.
+    /// The values of all live versions of a key, in the order in which a read returns them.
     package func values(_ scope: Scope, _ key: String) throws -> [String] {
         (try get(RecordKey(key), in: scope)?.versions ?? []).filter { $0.record.kind == .put }
             .map { String(decoding: $0.record.body, as: UTF8.self) }
     }
 
-    /// Deletes a key.
     package func delete(_ scope: Scope, _ key: String) async throws {
         _ = try await write(
             WriteRequest(scope: scope, writes: [Write(.delete, try RecordKey(key))]))

@@ -10,7 +10,8 @@ package import MeshSQLite
 package import MeshStore
 package import MeshTrust
 
-/// A mesh for tests: real keys from fixed seeds, real certificates, real stores in a folder of their own.
+/// A test fixture with real keys from fixed seeds, certificates, and stores in a temporary
+/// directory.
 package final class TestMesh {
     package var root: RootDocument
     package let roots: [SigningKey]
@@ -37,8 +38,7 @@ package final class TestMesh {
             atPath: directory, withIntermediateDirectories: true)
     }
 
-    /// The root document with a further version: other keys where they are given, the first three as
-    /// its root keys.
+    /// The next version of the root document, with the same root keys and any given replacements.
     package func rotated(
         enrol: [SigningKey]? = nil, revoke: [SigningKey]? = nil, honours: [Digest] = [],
         signers: [SigningKey]? = nil
@@ -52,10 +52,10 @@ package final class TestMesh {
 
     deinit { try? FileManager.default.removeItem(atPath: directory) }
 
-    /// A mesh of the same keys that has named nobody yet: its nodes are those of the other.
+    /// A fresh mesh with the same keys, which generates the same sequence of identities.
     package static func copy(of mesh: TestMesh) -> TestMesh {
         guard let copy = try? TestMesh(name: mesh.root.name, seed: mesh.seed) else {
-            preconditionFailure("a mesh was made of this before")
+            preconditionFailure("the original was created from the same arguments")
         }
         return copy
     }
@@ -100,7 +100,7 @@ package final class TestMesh {
             nodeKey: node, linkKey: link, secrets: MeshSecrets(self.secret), seeds: [])
     }
 
-    /// A key under which stores of tests seal their records.
+    /// The key with which test stores encrypt their records.
     package static var seal: StorageSeal { StorageSeal(bytes(5, 5)) }
 
     /// A store on disk; the same name opens the same files again.
@@ -172,7 +172,6 @@ package final class TestMesh {
 }
 
 extension RecordIndex {
-    /// What is known of the logs of a scope.
     package func logs(of scope: Scope) throws -> [LogState] { try trie(of: scope).states }
 }
 
@@ -183,7 +182,6 @@ extension NamespacePolicy {
 }
 
 extension Store {
-    /// Writes one value.
     @discardableResult
     package func put(_ scope: Scope, _ key: String, _ text: String) async throws -> Receipt {
         let write = Write(
@@ -200,7 +198,7 @@ extension Store {
         }
     }
 
-    /// Every message that brings another store all this one has of a scope.
+    /// The messages that replicate a whole scope to an empty store.
     package func everything(of scope: Scope) throws -> [CommitsMessage] {
         var messages: [CommitsMessage] = []
         for log in try consult({ try $0.logs(of: scope) }).sorted(by: { $0.author < $1.author }) {
@@ -218,9 +216,9 @@ extension Store {
         try consult { try $0.trie(of: scope).root }
     }
 
-    /// Compares with another store until both agree, as linked nodes do.
+    /// Runs anti-entropy with another store until both agree.
     ///
-    /// - Returns: rounds and bytes of turns; nil if they did not agree in `roundsMax` rounds.
+    /// - Returns: The rounds and the bytes of their messages, or nil if `roundsMax` was not enough.
     package func reconcile(
         with other: Store, roundsMax: Int = 8
     ) async throws -> (rounds: Int, bytes: Int)? {
@@ -267,7 +265,7 @@ extension Store {
             }
     }
 
-    /// - Parameter turn: how often the two have answered each other with evidence.
+    /// - Parameter turn: How many times the stores have sent each other `IngestOutcome.evidence`.
     private func send(_ requests: [StreamRequest], to other: Store, turn: Int = 0) async throws {
         guard turn < 100 else { throw EndlessExchange() }
         var evidence: [StreamRequest] = []
@@ -296,5 +294,5 @@ extension Store {
     }
 }
 
-/// Two servers go on showing each other what they both have.
+/// Two stores keep sending each other evidence without converging.
 private struct EndlessExchange: Error {}

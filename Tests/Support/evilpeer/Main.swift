@@ -13,25 +13,24 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// A peer with a valid certificate that does not keep to any rule: `evilpeer DATA PORT SECONDS
-/// LIE…`. It links with the node at that port of this host, again and again, and lies to it.
+/// A test peer that has a valid certificate but violates the protocol.
 ///
-/// Ends with one line of what it did, so that a test can tell that it did anything.
+/// `evilpeer DATA PORT SECONDS LIE…` keeps connecting to the node at that local port and sends the
+/// listed kinds of `Fault`. It finally prints its counts, so that a test can check that it ran.
 @main
 struct EvilPeer {
     enum Lie: String, CaseIterable {
-        /// Messages of chance bytes: every one may close the link.
+        /// Sends random bytes, which may close the link.
         case garbage
-        /// Accuses every member of everything, in the names of all.
+        /// Reports every member as suspect and unreachable, in the name of every member.
         case accuse
-        /// Says what only others could sign.
+        /// Forges other members' signed liveness statements.
         case forge
-        /// Asks for and tells more than anybody reads.
+        /// Floods the link with requests and control messages.
         case flood
-        /// Claims logs that it does not have, and answers comparisons with nonsense.
+        /// Advertises logs that it lacks, and sends malformed anti-entropy messages and commits.
         case claim
-        /// Says that it has come further in many logs of its own than numbers add up to, and signs
-        /// commits there.
+        /// Advertises and signs commits with sequence numbers whose sum overflows 64 bits.
         case boast
     }
 
@@ -66,7 +65,7 @@ struct EvilPeer {
     }
 }
 
-/// What the evil peer has heard so far, and what it makes of that.
+/// Holds the connection and generates the faulty messages.
 final class Evil: Sendable {
     private struct State {
         var connection: LinkConnection?
@@ -107,7 +106,7 @@ final class Evil: Sendable {
             }, newRoot: { _ in })
     }
 
-    /// Learns who there is, to lie about them with what they have really said.
+    /// Collects members' real presences, on which the accusations and forgeries are based.
     private func hear(_ bytes: [UInt8]) {
         guard case .rumours(let list)? = try? LinkMessage(decoding: bytes) else { return }
         var reader = WireReader(list)
@@ -172,7 +171,7 @@ final class Evil: Sendable {
         }
     }
 
-    /// Well-signed ends of logs without beginnings, as far as sequences go.
+    /// Correctly signed commits at nearly the greatest sequence number, without any predecessors.
     private func boasts() -> [[UInt8]] {
         guard let scope = Scope("menu@all"), let key = try? RecordKey("boast") else { return [] }
         let record = Record(
@@ -196,7 +195,7 @@ final class Evil: Sendable {
         }
     }
 
-    /// Others' words with other content, under this node's signature or with theirs kept.
+    /// Presences that claim that the targets have left, and vouches for them, signed by this node.
     private func forgeries(_ targets: [Presence]) -> [Rumour] {
         targets.flatMap { target -> [Rumour] in
             let version = Presence.Version(incarnation: .max, counter: .max)

@@ -6,7 +6,7 @@ import MeshReplication
 import MeshTesting
 import Testing
 
-@Suite struct `A checkpoint that sums logs up` {
+@Suite struct `A feed checkpoint with logs compacted into checksums` {
     private let orders = Scope("orders@site/s1")!
     private let node: NodeID = TestMesh.bytes(1, 1)
 
@@ -28,7 +28,7 @@ import Testing
         Dictionary(uniqueKeysWithValues: lives.map { (log($0), told($0)) })
     }
 
-    @Test func `names them again at a server that has a few more, and not where one is missing`()
+    @Test func `expands at a server with a few extra logs, but not if a log is missing`()
         throws
     {
         let lives = Array<UInt64>(1...300)
@@ -39,12 +39,12 @@ import Testing
         #expect(read.naming(by: ends(1...300)) { _ in true } == whole)
         #expect(read.naming(by: ends(1...310)) { _ in true } == whole)
         #expect(read.naming(by: ends(2...310)) { _ in true } == nil)
-        // An app that may read it no more is not asked about it.
+        // A scope that the client may no longer read does not have to match.
         #expect(read.naming(by: [:]) { _ in false }?.counts == [:])
     }
 
-    /// A node can begin as many lives as it likes until they suit it.
-    @Test func `is none where somebody has crowded one part`() {
+    /// A hostile node can try writer generations until their hashes fall into the same bucket.
+    @Test func `cannot be encoded if one hash bucket has too many logs`() {
         let lives = (1...UInt64(20_000)).lazy.filter { life in
             var writer = WireWriter()
             writer.author(Author(node: node, life: Life(life)))

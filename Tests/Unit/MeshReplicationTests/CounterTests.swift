@@ -5,9 +5,10 @@ import MeshReplication
 import MeshTesting
 import Testing
 
-/// The cells of counters against what a person would count: a set of increments with their names.
+/// A counter is the sum of per-node cells. Each cell lists the IDs of its 64 latest increments, so
+/// that a retry which two nodes applied counts once.
 @Suite struct `The cells of a counter` {
-    /// A server with its cell, and what it took, by name.
+    /// A server with its cell, and the amounts that it has applied by increment ID.
     private struct Server {
         let node: NodeID
         var life: Life
@@ -36,7 +37,7 @@ import Testing
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `add up to what was taken, each increment once, whoever took it how often`() {
+    func `count each increment once, however many servers applied it`() {
         for seed in 0..<60 {
             var generator = SeededGenerator(seed: UInt64(seed))
             var servers = (1...3).map { Server(UInt8($0)) }
@@ -64,7 +65,7 @@ import Testing
         }
     }
 
-    @Test func `go on naming what another cell names, however much is taken after it`() {
+    @Test func `keep listing a known duplicate after many later increments`() {
         var (one, other) = (Server(1), Server(2))
         one.add(7, 5)
         other.add(7, 5)
@@ -77,18 +78,18 @@ import Testing
         #expect(value([one, other]) == 5 + 300 + 400)
     }
 
-    @Test func `count twice what one of two has ceased to name before they met`() {
+    @Test func `count a duplicate twice if it left the recent list before they synced`() {
         var (one, other) = (Server(1), Server(2))
         one.add(7, 5)
         other.add(7, 5)
         for name in 100..<163 { one.add(UInt64(name), 1) }
         #expect(value([one, other]) == 5 + 63)
-        // That is what the article says, and no more is promised.
+        // This is the limit that the article `CounterFormat` documents.
         one.add(163, 1)
         #expect(value([one, other]) == 10 + 64)
     }
 
-    @Test func `cease to name the increments of the earliest life first`() {
+    @Test func `unlist the increments of the oldest generation first`() {
         var one = Server(1)
         for name in 0..<63 { one.add(UInt64(name), 1) }
         one.life = Life(50)
@@ -98,7 +99,7 @@ import Testing
         #expect(one.cell?.entries.map(\.recent.count) == [57, 1, 6])
     }
 
-    @Test func `that lost their place are written again, whatever was written again before`() throws
+    @Test func `are rewritten after losing a fork, even if an earlier state was`() throws
     {
         var first = Server(1)
         for name in 0..<98 { first.add(UInt64(name), 1) }
@@ -112,7 +113,7 @@ import Testing
         #expect(cell.again(beside: [standing, before, cell], in: Life(7)) == nil)
     }
 
-    @Test func `go on naming what two lives of one server took`() {
+    @Test func `keep listing an increment that two generations of a server applied`() {
         var lost = Server(1)
         for name in 0..<80 { lost.add(UInt64(name), 1) }
         var next = lost
@@ -126,7 +127,7 @@ import Testing
         #expect(value([next]) == 80 + 1000 + 1 + 200)
     }
 
-    @Test func `of one who names very many push out nothing that others have in common`() {
+    @Test func `keep a real duplicate listed when a hostile node claims very many`() {
         var (one, other, liar) = (Server(1), Server(2), Server(3))
         one.add(7, 5)
         other.add(7, 5)
@@ -141,7 +142,7 @@ import Testing
         #expect(value([one, other]) == 5 + 400)
     }
 
-    @Test func `of the present life come from it alone, whatever another says of it`() throws {
+    @Test func `ignore another generation's claims about the current one`() throws {
         var one = Server(1)
         for name in 0..<5 { one.add(UInt64(name), 10) }
         var (lie, own) = (CounterCell.Entry(life: one.life), CounterCell.Entry(life: Life(8)))
@@ -153,7 +154,7 @@ import Testing
         #expect(try CounterCell(decoding: cell.encoded) == cell)
     }
 
-    @Test func `of a lost life stand beside those of the next, and make way for both together`()
+    @Test func `of a lost generation and its successor coexist until they are joined`()
         throws
     {
         var lost = Server(1)
@@ -173,7 +174,7 @@ import Testing
         #expect(value([next]) == 193)
     }
 
-    @Test func `of a server that was started very often cost no more with each start`() {
+    @Test func `stay bounded in size however often the server restarts`() {
         var server = Server(1)
         var live: [CounterCell.Written] = []
         for start in 0..<500 {
@@ -190,24 +191,24 @@ import Testing
         #expect(CounterSum(live.map { ($0.author.node, $0.cell) }).value == -1500)
     }
 
-    @Test func `of two histories of one life count both, and neither replaces the other`() throws {
+    @Test func `of both branches of a fork count, and neither supersedes the other`() throws {
         var one = Server(1)
         for name in 0..<5 { one.add(UInt64(name), 10) }
         var other = one
         for name in 5..<9 { one.add(UInt64(name), 10) }
         for name in 20..<26 { other.add(UInt64(name), 1) }
-        // A retry has the same place in both.
+        // Both branches apply the same retried request.
         one.add(77, 1000)
         other.add(77, 1000)
         #expect(value([one, other]) == 1096)
         let (mine, theirs) = (try #require(one.cell), try #require(other.cell))
         #expect(!mine.counts(theirs) && !theirs.counts(mine))
         guard let again = mine.again(beside: [theirs], in: Life(500)) else {
-            Issue.record("nothing is written again")
+            Issue.record("the cell was not rewritten")
             return
         }
         #expect((try? CounterCell(decoding: again.encoded)) == again)
-        // However often it is written again.
+        // Rewriting the cell more than once does not change the value.
         for life in [600, 700] {
             let twice = mine.again(beside: [theirs], in: Life(UInt64(life)))
             let cells = [again, theirs] + (twice.map { [$0] } ?? [])
@@ -217,7 +218,7 @@ import Testing
         #expect(theirs.again(beside: [theirs], in: Life(500)) == nil)
     }
 
-    @Test func `that count the same leave one, the same everywhere`() {
+    @Test func `with equal content are ordered by dot, within one node only`() {
         var one = Server(1)
         one.add(1, 1)
         let dots = [1, 2].map {
@@ -235,7 +236,7 @@ import Testing
         #expect(!stranger.supersedes(versions[0], lives: ScopeLives()))
     }
 
-    @Test func `of a liar, with the highest totals there are, end no process`() throws {
+    @Test func `with the greatest possible totals do not overflow`() throws {
         let most = CounterSpecification.amountMax
         let cells = (0..<9).map { number in
             let entries = (0..<CounterSpecification.livesMax).map { life in
@@ -283,12 +284,12 @@ import Testing
         #expect(merge(patch, target) == wanted)
     }
 
-    @Test func `takes an object for what is none`() {
+    @Test func `replaces a target that is not an object`() {
         #expect(merge("{}", "5") == "{}")
         #expect(merge(#"{"b":null}"#, "[1]") == "{}")
     }
 
-    @Test func `writes names as JSON has them`() throws {
+    @Test func `escapes member names`() throws {
         let name = Array("a\"b\\c\u{1}\u{2028}é".utf8)
         let text = FieldObject.encode([(name, Array("1".utf8))])
         #expect(try FieldObject.members(of: text).map(\.name) == [name])

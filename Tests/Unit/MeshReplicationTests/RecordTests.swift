@@ -23,7 +23,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
             contentType: "text/plain", body: [UInt8](repeating: 1, count: body))
     }
 
-    @Test func `carries the name of its request, and is taken without one that can't be read`()
+    @Test func `carries its request ID, and a malformed one is ignored`()
         throws
     {
         let name = RequestName(
@@ -32,7 +32,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         #expect(RequestName(Extensions([name.field])) == name)
         #expect(RequestName(.none) == nil)
         let good = name.field.bytes
-        // More than there are, none at all, a flag that there is not, cut off, bytes left over.
+        // Index too high, zero count, unknown flag, truncated, trailing byte, count too high.
         for bad in [
             good.prefix(16) + [3, 0, 3, 0, 1], good.prefix(16) + [0, 0, 0, 0, 1],
             good.dropLast() + [2], good.dropLast(), good + [0], good.prefix(16) + [0, 0, 1, 5, 0],
@@ -42,14 +42,14 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         }
     }
 
-    @Test func `has one encoding, which is read as it was written`() throws {
+    @Test func `survives an encoding round trip within its estimated size`() throws {
         let one = try record(context: 3)
         #expect(try Record(decoding: one.encoded) == one)
         let size = Record.size(key: 3, contentType: 10, body: 3, context: 3)
         #expect((size - 3 * 10...size).contains(one.encoded.count))
     }
 
-    @Test func `is refused with a byte too many or too few at any place`() throws {
+    @Test func `is refused if it is truncated or has a trailing byte`() throws {
         let bytes = try record().encoded
         #expect(throws: WireError.trailing(1)) { try Record(decoding: bytes + [0]) }
         for count in bytes.indices {
@@ -70,7 +70,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         }
     }
 
-    @Test func `is refused when its context does not ascend`() throws {
+    @Test func `is refused if its context is not sorted`() throws {
         var bytes = try record(context: 2).encoded
         let start = 1 + 8 + 2 + 3 + 1 + 1
         let (first, second) = (
@@ -80,7 +80,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         #expect(throws: WireError.unordered("context")) { try Record(decoding: bytes) }
     }
 
-    @Test func `keeps any stamp, however wrong the clock`() throws {
+    @Test func `preserves any timestamp`() throws {
         for stamp in [0, 1, UInt64.max] {
             let one = Record(
                 kind: .put, stamp: HybridTime(stamp), key: try RecordKey("a"), context: .empty,
@@ -125,7 +125,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         #expect(proof.absent == [root])
     }
 
-    @Test func `of two parts joins to that of both`() throws {
+    @Test func `merges with another into a proof of the union of their records`() throws {
         let ids = ids(100)
         var generator = SeededGenerator(seed: 3)
         for _ in 0..<50 {
@@ -158,7 +158,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
 }
 
 @Suite struct `The merge rule` {
-    /// A mesh of writers, some of which lose their tail now and then and begin another life.
+    /// The versions written by nodes that are sometimes restored from a snapshot.
     private struct History {
         var lives = ScopeLives()
         var versions: [Version] = []
@@ -168,7 +168,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         var author: Author
         var sequence: UInt64 = 0
         var live: [Version] = []
-        /// How far it knows the logs of its own earlier lives.
+        /// The last known sequence number of each of its earlier generations.
         var own: [Life: UInt64] = [:]
     }
 
@@ -183,7 +183,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
             case 0: images[place] = writers[place]
             case 1:
                 guard let image = images[place] else { break }
-                // A disk is put back: what is in the image is known, and a new life begins.
+                // Restore the snapshot and start a generation that inherits its contents.
                 writers[place] = image
                 let node = image.author.node
                 writers[place].own[image.author.life] = image.sequence
@@ -238,7 +238,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         }
     }
 
-    @Test func `replaces a version by one whose writer had seen it, and by no other`() {
+    @Test func `supersedes exactly the versions that a writer had seen`() {
         for seed in 0..<300 {
             var generator = SeededGenerator(seed: UInt64(seed))
             var lives = ScopeLives()
@@ -248,7 +248,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
             for number in 0..<12 {
                 let place = Int(generator.next() % 3)
                 if generator.next() % 5 == 0 {
-                    // A life that knows nothing of what its node wrote before.
+                    // Start a generation that inherits nothing, as after the loss of a disk.
                     let node = writers[place].author.node
                     writers[place] = Writer(
                         author: Author(node: node, life: Life(UInt64(number) + 50)))
@@ -272,7 +272,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         }
     }
 
-    @Test func `lets a clock a hundred years ahead win no more than one tie`() {
+    @Test func `lets a causally later write supersede a timestamp in the far future`() {
         func version(_ number: UInt8, _ context: Context, stamp: UInt64 = 1) -> Version {
             let dot = Dot(author: author(number), sequence: 1)
             return Version(dot: dot, context: context, stamp: HybridTime(stamp), merge: .register)
@@ -284,7 +284,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         #expect(add(future, to: [informed], ScopeLives()) == [informed])
     }
 
-    @Test func `keeps one version of a writer that never looks at what it wrote`() {
+    @Test func `supersedes an author's earlier versions without a context`() {
         var live: [Version] = []
         for sequence in 1...1000 {
             live = add(
@@ -296,7 +296,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         #expect(live.map(\.dot.sequence) == [1000])
     }
 
-    @Test func `lets entries of a log stand, whoever names them`() {
+    @Test func `never supersedes an entry of a log namespace`() {
         let entry = Version(
             dot: Dot(author: author(1), sequence: 1), context: .empty, stamp: HybridTime(5),
             merge: .log)
@@ -312,7 +312,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
 }
 
 @Suite struct `A policy` {
-    @Test func `admits who any of its certificates admits, and nobody else`() throws {
+    @Test func `admits a writer only if one of its certificates has the grant`() throws {
         let mesh = try TestMesh()
         let old = mesh.identity("till", site: "1").certificate
         let new = mesh.identity("till", site: "2").certificate
@@ -323,7 +323,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         #expect(!NamespacePolicy.menu.admits([old, new], to: Scope("menu@all")!))
     }
 
-    @Test func `has a name that differs with its namespace and its content`() throws {
+    @Test func `has an ID that depends on its namespace and its content`() throws {
         let mesh = try TestMesh().root.meshID
         let names = [
             NamespacePolicy.menu.id(for: "menu", in: mesh),
@@ -342,7 +342,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         ).encoded
     }
 
-    @Test func `name an author once a message, and come back as they were hashed`() throws {
+    @Test func `encode each author once per message, and expand to their original bytes`() throws {
         let seen = (1...20).map { Dot(author: author(UInt8($0)), sequence: 1000) }
         var table = AuthorTable()
         var size = 0
@@ -360,7 +360,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         try read.finish()
     }
 
-    @Test func `are refused with an author that nothing names, or that is not there`() throws {
+    @Test func `are refused if the author table has an unused or a missing entry`() throws {
         var table = AuthorTable()
         let one = try Record.compacted(
             try record([Dot(author: author(1), sequence: 5)], 0), &table)

@@ -37,7 +37,7 @@ import Testing
         }
     }
 
-    @Test func `hold a cancellation that counts only beside its witness`() throws {
+    @Test func `hold a cancellation that applies only if the other node's copy is present`() throws {
         func cell(count: UInt64, total: Int64, _ extensions: Extensions = .none) throws -> Record {
             var entry = CounterCell.Entry(life: Life(9))
             (entry.count, entry.total) = (count, total)
@@ -45,7 +45,7 @@ import Testing
                 kind: .put, stamp: HybridTime(1), key: try RecordKey("k"), context: .empty,
                 contentType: "", body: CounterCell([entry]).encoded, extensions: extensions)
         }
-        // 5 was cancelled in favour of the third increment of life 9 of node 0.
+        // 5 was cancelled in favour of the third increment of generation 9 of node 0.
         let bytes: [UInt8] = [1] + u64(0) + u64(9) + [3, 10]
         let record = try cell(count: 2, total: 0, field(132, bytes))
         let own = (

@@ -5,7 +5,9 @@ import MeshReplication
 import MeshTesting
 import Testing
 
-@Suite struct `The handover of rights` {
+/// A share is a server's rights to decrement bounded counters. A neighbour uses it while the owner
+/// is stopped. If an operator releases an unreachable server, its rights pass to the heir.
+@Suite struct `The handover of a stopping server's counter rights` {
     private typealias Peer = RightsHandover.Peer
 
     private let a: NodeID = TestMesh.bytes(1, 1)
@@ -73,7 +75,7 @@ import Testing
         #expect(greatest > 100)
     }
 
-    @Test func `needs a neighbour that stays, and none of an older release`() {
+    @Test func `needs a willing neighbour that keeps running, and none of an older version`() {
         func stop(_ peers: [NodeID: Peer], after seconds: Int) -> RightsHandover {
             RightsHandover(directory(at: c), peers: peers, stoppingFor: .seconds(seconds))
         }

@@ -5,7 +5,7 @@ import MeshReplication
 import MeshTesting
 import Testing
 
-@Suite struct `The rights to take from a counter` {
+@Suite struct `The rights to decrement a bounded counter` {
     /// A server with the cells that it knows, its own among them.
     private struct Server {
         let author: Author
@@ -27,7 +27,7 @@ import Testing
         }
     }
 
-    @Test func `are never more than there is, whoever has heard of what`() {
+    @Test func `never exceed the value, in any order of replication`() {
         for seed in 0..<10 {
             var random = SeededGenerator(seed: UInt64(seed))
             var servers = (1...4).map { Server(UInt8($0)) }
@@ -65,7 +65,7 @@ import Testing
         }
     }
 
-    @Test func `of what two servers added under one name are the first one's`() {
+    @Test func `go to the lower author if two servers applied the same increment`() {
         let both = [Server(1), Server(2)].sorted { $0.author < $1.author }
         var (one, other) = (both[0], both[1])
         one.add(7, 10)
@@ -94,7 +94,7 @@ import Testing
         nodes.dropFirst().contains { CounterCell.Transfer.name(of: $0) == name } ? .near : nil
     }
 
-    @Test func `asks one linked server after the other, each for a while`() throws {
+    @Test func `asks the linked servers in turn, each until a timeout`() throws {
         var search = RightsSearch()
         let want = try want(1)
         let requests = want.holders.map { RightsSearch.Effect.ask($0.name, want.message) }
@@ -108,7 +108,7 @@ import Testing
         #expect(search.tick(now: end.advanced(by: .seconds(9)), distance: linked).isEmpty)
     }
 
-    @Test func `asks once for several customers, and answers them when their key changes`() throws {
+    @Test func `sends one request for several writes, and completes them together`() throws {
         var search = RightsSearch()
         let (first, second) = (try want(1), try want(2))
         let keys: Set<RecordKey> = [first.message.key]
@@ -123,7 +123,7 @@ import Testing
         #expect(search.came(keys, from: nodes[1], in: scope).isEmpty)
     }
 
-    @Test func `leaves the reachable servers their rights if those would not suffice`() throws {
+    @Test func `requests nothing if the reachable servers have too few rights`() throws {
         var search = RightsSearch()
         let message = RightsMessage(scope, try RecordKey("a"), amount: 11)
         let large = RightsSearch.Want(number: 1, message, holders: try want(1).holders)

@@ -112,7 +112,8 @@ private struct Shop {
         }
     }
 
-    /// Both keep the documented conditions of a release.
+    /// Kills a server or revives the dead one, under the documented conditions for releasing
+    /// rights.
     private mutating func killOrRevive(_ server: Int) {
         informed = []
         guard let returning = dead else {
@@ -128,7 +129,7 @@ private struct Shop {
     }
 }
 
-@Suite struct `The rights of a site` {
+@Suite struct `A site's rights to decrement a stock counter` {
     enum Beginning: CaseIterable { case plain, retriedAddition, writeOff }
 
     @Test(arguments: Beginning.allCases)

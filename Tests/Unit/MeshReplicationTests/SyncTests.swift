@@ -12,8 +12,8 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
     Author(node: TestMesh.bytes(node, 0), life: Life(life))
 }
 
-@Suite struct `A turn of a comparison` {
-    @Test func `is read as it was written`() throws {
+@Suite struct `An anti-entropy message` {
+    @Test func `survives an encoding round trip`() throws {
         let leaf = SyncPart.LeafEntry(leaf: 70, bits: LeafBits(0xff00_ff00_ff00_ff00))
         let turn = SyncTurn([
             .summary([UInt8](repeating: 3, count: 16), .all),
@@ -38,7 +38,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
     }
 
     @Test(arguments: [UInt64(0), 1, 0b1011, .max, .max - 5, 0x5555_5555_5555_5555, 0xff, 0x7f])
-    func `writes leaf bits in the shortest form and reads no other`(bits: UInt64) throws {
+    func `encodes a leaf bitmap in at most nine bytes`(bits: UInt64) throws {
         var writer = WireWriter()
         LeafBits(bits).encode(to: &writer)
         var reader = WireReader(writer.bytes)
@@ -46,19 +46,19 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         #expect(writer.bytes.count <= 9)
     }
 
-    @Test func `is refused with four thousand million entries in a few bytes`() {
+    @Test func `is refused if it claims four billion entries`() {
         let bytes: [UInt8] = [7, 0, 1, 2, 3, 4, 5, 6, 0xff, 0xff, 0xff, 0xff, 0x0f]
         #expect(throws: WireError.self) { try SyncTurn(decoding: bytes) }
     }
 
-    @Test func `is refused with an index beyond every log`() {
+    @Test func `is refused if a leaf index is out of range`() {
         let bytes: [UInt8] =
             [7, 0, 1, 2, 3, 4, 5, 6, 1] + [UInt8](repeating: 0xff, count: 9) + [1, 0]
         #expect(throws: WireError.invalid("index")) { try SyncTurn(decoding: bytes) }
     }
 }
 
-/// An index of one log, for turns that no honest peer sends.
+/// An index with one fixed log.
 private struct OneLog: RecordIndex {
     let state = LogState(author: author(1), frontier: 5000, root: TestMesh.bytes(1, 1))
     func scopes() -> [Scope] { [Scope("menu@all")!] }
@@ -69,7 +69,7 @@ private struct OneLog: RecordIndex {
     func liveBits(of author: Author, in scope: Scope, leaf: UInt64) -> LeafBits { LeafBits(1) }
 }
 
-/// An index of many scopes with one log each, of which one may be further.
+/// An index of many scopes with one log each. The scope at index `ahead` has one more record.
 private struct ManyScopes: RecordIndex {
     let count: Int
     let further: Int?
@@ -85,7 +85,7 @@ private struct ManyScopes: RecordIndex {
     func liveBits(of author: Author, in scope: Scope, leaf: UInt64) -> LeafBits { LeafBits(1) }
 }
 
-@Suite struct `A comparison of ten thousand scopes` {
+@Suite struct `Anti-entropy over ten thousand scopes` {
     @Test func `goes through all of them, window by window`() throws {
         let (mine, theirs) = (
             ManyScopes(count: 10_000, further: nil), ManyScopes(count: 10_000, further: 4321)
@@ -110,14 +110,14 @@ private struct ManyScopes: RecordIndex {
     }
 }
 
-@Suite struct `A comparison with a liar` {
+@Suite struct `Anti-entropy with a hostile peer` {
     private func session() throws -> (SyncSession, UInt64) {
         let salt = Salt([1])
         var session = SyncSession(role: .responder, salt: salt) { _ in true }
         let first = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
         let outcome = try session.answer(first, OneLog())
         #expect(outcome.reply.parts.count == 1)
-        // A log is spoken of before it is asked about.
+        // The session accepts a log's tag only after it has compared that log.
         let begin = SyncTurn([.authors(scope: 0, path: .root, isAnswer: false, [])])
         _ = try session.answer(begin, OneLog())
         var writer = WireWriter()
@@ -127,7 +127,7 @@ private struct ManyScopes: RecordIndex {
     }
 
     @Test(arguments: [false, true])
-    func `descends only where that is not paused`(isPaused: Bool) throws {
+    func `skips the Merkle descent in scopes for which it is disabled`(isPaused: Bool) throws {
         var (session, tag) = try session()
         if isPaused { session.withoutDescent = [Scope("menu@all")!] }
         let log = SyncPart.AuthorEntry(tag: tag, frontier: 5000, hash: 9, isHeld: false)
@@ -145,7 +145,7 @@ private struct ManyScopes: RecordIndex {
         #expect(try session.answer(turn, OneLog()).streams.count == 1)
     }
 
-    @Test func `finds nothing at a node or a leaf beyond the log's end`() throws {
+    @Test func `ignores subtrees and leaves beyond the end of the log`() throws {
         let index: UInt64 = 1 << 56
         let node = SyncPart.SubtreeEntry(index: index, children: [UInt64](repeating: 7, count: 16))
         var (one, tag) = try session()
@@ -162,7 +162,7 @@ private struct ManyScopes: RecordIndex {
         }
     }
 
-    @Test func `is not spoken to of a scope that he may not read`() throws {
+    @Test func `refuses a scope that the peer may not read`() throws {
         let secret = SyncPart.ScopeEntry(scope: Scope("orders@site/s2")!, root: 1)
         for role in [SyncSession.Role.responder, .initiator] {
             var session = SyncSession(role: role, salt: Salt([1])) { $0.namespace == "menu" }
@@ -172,7 +172,7 @@ private struct ManyScopes: RecordIndex {
         }
     }
 
-    @Test func `gets no more in an answer than a message holds, however often he asks`() throws {
+    @Test func `limits the size of a response however many parts the request has`() throws {
         var (session, tag) = try session()
         let entry = SyncPart.AuthorEntry(tag: tag, frontier: 5000, hash: 9, isHeld: false)
         let part = SyncPart.authors(scope: 0, path: .root, isAnswer: false, [entry])
@@ -190,7 +190,7 @@ private struct ManyScopes: RecordIndex {
         }
     }
 
-    @Test func `counts what he claims without overflowing`() throws {
+    @Test func `adds up the claimed frontiers without overflowing`() throws {
         var (session, _) = try session()
         let claims = (1...10).map {
             SyncPart.AuthorEntry(tag: $0, frontier: 1 << 62, hash: 1, isHeld: false)
@@ -200,7 +200,7 @@ private struct ManyScopes: RecordIndex {
         #expect(outcome.weLack == .max)
     }
 
-    @Test func `ends when he never stops, and at a scope nobody agreed on`() throws {
+    @Test func `ends after too many turns or at an unknown scope index`() throws {
         var (session, tag) = try session()
         let turn = SyncTurn([.wants(scope: 0, author: tag, [])])
         #expect(throws: SyncRefusal.endless) {
@@ -213,7 +213,7 @@ private struct ManyScopes: RecordIndex {
     }
 }
 
-@Suite struct `A peer that says that it holds the same` {
+@Suite struct `A peer that claims to be in sync` {
     private func answer(_ proof: (Salt) -> [UInt8]) throws -> SyncSession.Outcome {
         let salt = Salt([7])
         var session = SyncSession(role: .initiator, salt: salt) { _ in true }
@@ -221,7 +221,7 @@ private struct ManyScopes: RecordIndex {
         return try session.answer(SyncTurn([.inStep(proof(salt))]), OneLog())
     }
 
-    @Test func `is believed where it shows that it has computed the same`() throws {
+    @Test func `is trusted if it proves that it has the same roots`() throws {
         let salt = Salt([7])
         var asking = SyncSession(role: .initiator, salt: salt) { _ in true }
         var answering = SyncSession(role: .responder, salt: salt) { _ in true }
@@ -229,7 +229,7 @@ private struct ManyScopes: RecordIndex {
         #expect(try asking.answer(reply, OneLog()).isInStep)
     }
 
-    @Test func `is not believed on its word, nor on an echo of the question`() throws {
+    @Test func `is refused if its proof is wrong or echoes the summary`() throws {
         #expect(throws: SyncRefusal.unproven) {
             try answer { _ in [UInt8](repeating: 0, count: 16) }
         }
@@ -242,7 +242,7 @@ private struct ManyScopes: RecordIndex {
     }
 }
 
-@Suite struct `A log that one end cannot take further` {
+@Suite struct `A log that one side has paused` {
     private func compare(
         _ mine: UInt64, _ theirs: UInt64, held: Bool, heldThere: Bool
     ) throws -> (mine: SyncSession.Outcome, theirs: SyncSession.Outcome) {
@@ -274,7 +274,7 @@ private struct ManyScopes: RecordIndex {
         return (fourth, third)
     }
 
-    @Test func `is neither asked for nor sent, and its comparison ends`() throws {
+    @Test func `is neither requested nor sent`() throws {
         let lacking = try compare(5, 9, held: true, heldThere: false)
         #expect(lacking.mine.streams.isEmpty && lacking.theirs.streams.isEmpty)
         #expect(lacking.theirs.held == 1)
@@ -282,7 +282,7 @@ private struct ManyScopes: RecordIndex {
         #expect(ahead.mine.streams.isEmpty && ahead.theirs.streams.isEmpty)
     }
 
-    @Test func `stands in order in a list of scopes, wherever its scope's name falls`() throws {
+    @Test func `keeps the list of scopes sorted`() throws {
         for name in ["desk@all", "notes@all"] {
             let log = LogName(scope: try #require(Scope(name)), author: author(1))
             var asking = SyncSession(role: .initiator, salt: Salt([3])) { _ in true }
@@ -295,7 +295,7 @@ private struct ManyScopes: RecordIndex {
         }
     }
 
-    @Test func `is not sent from its beginning where nothing of it was taken yet`() throws {
+    @Test func `is not sent even if that side has none of it yet`() throws {
         let lacking = try compare(0, 9, held: true, heldThere: false)
         #expect(lacking.mine.streams.isEmpty && lacking.theirs.streams.isEmpty)
         let ahead = try compare(9, 0, held: false, heldThere: true)
@@ -304,7 +304,7 @@ private struct ManyScopes: RecordIndex {
         #expect(neither.mine.streams.isEmpty && neither.theirs.streams.isEmpty)
     }
 
-    @Test func `is sent once it can be taken`() throws {
+    @Test func `is sent once it is no longer paused`() throws {
         let lacking = try compare(5, 9, held: false, heldThere: false)
         #expect(lacking.theirs.streams == [.tail(Scope("menu@all")!, author(1), after: 5)])
     }
@@ -327,7 +327,7 @@ private struct ManyScopes: RecordIndex {
         #expect(same != DigestTree.hash(leaf: 0, records: [(0, ids[3]), (1, ids[3])]))
     }
 
-    @Test func `spans every sequence up to the last that may be`() {
+    @Test func `is high enough for the greatest sequence number`() {
         #expect(DigestTree.height(of: 0) == 0)
         #expect(DigestTree.height(of: 64) == 0)
         #expect(DigestTree.height(of: 65) == 1)
@@ -335,7 +335,7 @@ private struct ManyScopes: RecordIndex {
         #expect(DigestTree.height(of: Dot.sequenceMax) <= DigestTree.levelMax)
     }
 
-    @Test func `of thirty thousand authors differs in one branch where one author does`() {
+    @Test func `of three thousand authors differs in one branch if one log differs`() {
         func states(_ changed: Int?) -> [LogState] {
             (0..<3000).map {
                 LogState(
@@ -352,7 +352,7 @@ private struct ManyScopes: RecordIndex {
         #expect(differing.count == 1)
     }
 
-    @Test func `that is kept is the one that is built anew, whatever changed`() {
+    @Test func `is the same after incremental updates as after a rebuild`() {
         var generator = SeededGenerator(seed: 9)
         var kept = AuthorTrie()
         var states: [Author: LogState] = [:]

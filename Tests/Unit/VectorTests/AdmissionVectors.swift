@@ -9,8 +9,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-@Suite struct `The vectors of admission` {
-    @Test func `are answered as they say, and leave no record unless they are taken`() async throws
+@Suite struct `The test vectors for validating commits` {
+    @Test func `have the expected outcome, and store records only if accepted`() async throws
     {
         let (all, mesh) = (try Vector.all(), try TestMesh())
         let vectors = all.filter { $0.format == "admission" }
@@ -60,8 +60,8 @@ import Testing
     }
 }
 
-/// One message for each row of the articles' tables that the rules answer. The answers are written
-/// here by hand, from the articles.
+/// Generates one message for each validation rule in the format articles. The expected outcomes
+/// come from the articles and are not computed by the code under test.
 struct AdmissionVectors {
     private static let policies: [String: NamespacePolicy] = [
         "menu": .menu, "orders": .orders, "prices": .prices,

@@ -6,7 +6,8 @@ internal import MeshStore
 import MeshTesting
 import MeshTrust
 
-/// Certificates that wait for an operator's word, have it, and have one that is none.
+/// Generates the test vectors for certificates that need an operator's approval: with a valid
+/// approval, without one and with invalid ones. The files' descriptions call it the "word".
 enum ApprovalVectors {
     static func write(_ mesh: TestMesh) throws {
         func write(_ name: String, _ expect: String, _ bytes: [UInt8], _ text: String) throws {

@@ -5,7 +5,7 @@ import MeshReplication
 import MeshTesting
 import Testing
 
-/// Checkpoints that followers bring, good ones and those that are refused.
+/// Generates valid and invalid test vectors for change-feed checkpoints.
 enum CheckpointVectors {
     static func again(_ bytes: [UInt8]) throws -> [UInt8] {
         try #require(try Checkpoint(decoding: bytes).encoded)

@@ -5,7 +5,8 @@ import MeshCrypto
 import MeshReplication
 import MeshTesting
 
-/// Cells of counters, good ones and those that are refused.
+/// Generates valid and invalid test vectors for counter cells. In the files' names and
+/// descriptions, a "life" is a writer generation, and a cell that "lost its place" lost a fork.
 enum CounterVectors {
     static func write() throws {
         let two = CounterCell([

@@ -9,7 +9,7 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// What is hashed in a digest, and what comes out: `what: preimage hash`, one a line.
+/// The test vectors for the anti-entropy Merkle trees. Each line is `name: preimage hash`.
 enum DigestVectors {
     private static let file = Vector.folder.appendingPathComponent("digests")
     private static let ids: [Digest] = [TestMesh.bytes(1, 1), TestMesh.bytes(1, 2)]
@@ -80,7 +80,7 @@ enum DigestVectors {
 }
 
 extension `The vectors` {
-    @Test func `of digests are what the code computes, from the bytes that they name`() throws {
+    @Test func `of digests match both their preimages and the computed hashes`() throws {
         let identity = mesh.identity("till")
         let author = Author(node: identity.certificate.node, life: Life(0x2_0000_0007))
         let computed = DigestVectors.computed(author)

@@ -7,7 +7,7 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// Erasures and their receipts, valid and invalid.
+/// Generates valid and invalid test vectors for erasures and their receipts.
 enum ErasureVectors {
     static func write(_ mesh: TestMesh, _ author: Author) throws {
         let (scope, id) = (try #require(Scope("orders@site/s1")), mesh.root.meshID)

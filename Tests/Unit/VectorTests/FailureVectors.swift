@@ -10,7 +10,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// Cursors, and failures of the formats that have no file of their own here.
+/// Generates the test vectors for cursors, and invalid ones for formats without their own
+/// generator.
 enum FailureVectors {
     static func cursorAgain(_ bytes: [UInt8]) throws -> [UInt8] {
         do { return Array(try FeedCursor(String(decoding: bytes, as: UTF8.self)).text.utf8) } catch
@@ -19,7 +20,7 @@ enum FailureVectors {
         }
     }
 
-    /// Writes them from the good ones, which must be there.
+    /// Derives invalid vectors from the valid ones, which must have been written first.
     static func write(_ mesh: TestMesh) throws {
         try writeCursors()
         try writeBeacons(mesh)
@@ -54,7 +55,7 @@ enum FailureVectors {
         try #require(try Vector.all().first { $0.name == "\(format)-ok.txt" }).bytes
     }
 
-    /// - Parameter offset: of the byte in which a bit flips; from the end if it is negative.
+    /// - Parameter offset: The byte in which to flip a bit, counted from the end if negative.
     private static func change(_ format: String, _ fault: String, at offset: Int, _ what: String)
         throws
     {

@@ -3,7 +3,8 @@
 import MeshCore
 import MeshLink
 
-/// Messages of links: the envelope of each that has fields of its own, and what is refused.
+/// Generates valid and invalid test vectors for the envelopes of link messages. Payloads, such as
+/// ack requests (`want`) and acks (`holding`), have vectors of their own.
 enum LinkVectors {
     static func write() throws {
         func write(_ name: String, _ expect: String, _ bytes: [UInt8], _ text: String) throws {

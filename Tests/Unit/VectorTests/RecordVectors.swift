@@ -5,20 +5,22 @@ import MeshCrypto
 import MeshReplication
 import MeshTesting
 
-/// One vector for each way in which a record, a header or a message of commits is refused as it is
-/// read; what is refused later, by the rules, is in `AdmissionVectors`.
+/// Generates a test vector for each decoding error of records, commit headers and commit messages.
+/// `AdmissionVectors` covers the validation after decoding. In the files' names and descriptions, a
+/// "life" is a writer generation, a "seal" a lineage summary and a "place" a sequence number.
 enum RecordVectors {
     private static let later = Extensions([
         .init(tag: 200, bytes: [1]), .init(tag: 201, bytes: [2]),
     ])
 
-    /// Writes the vectors from good ones.
+    /// Derives the invalid vectors from valid values.
     static func writeBad(_ record: Record, _ whole: Commit, _ message: CommitsMessage) throws {
         try writeRecords(record)
         try writeHeaders(whole.header)
         try writeMessages(whole, message)
     }
 
+    /// Writes a vector that expects the error with which the decoder refuses `bytes`.
     static func refused(
         _ format: String, _ fault: String, _ bytes: [UInt8], _ comment: String
     ) throws {
@@ -45,7 +47,7 @@ enum RecordVectors {
             bytes.replaceSubrange(start..<start + old.count, with: new)
             return bytes
         }
-        preconditionFailure("the bytes are there")
+        preconditionFailure("the bytes to replace were not found")
     }
 
     private static func changed(_ record: Record, seen: [Dot], extensions: Extensions = .none)
@@ -218,7 +220,7 @@ enum RecordVectors {
             name, "headers-forged", forged, "The same with another byte at its end.")
     }
 
-    /// Addresses in a datagram that are none.
+    /// Writes probes with invalid addresses.
     static func writeAddresses(_ probe: [UInt8]) throws {
         for (fault, port, what) in [
             ("address-port", "0000", "An address with port 0."),

@@ -6,9 +6,8 @@ import MeshMembership
 import MeshReplication
 import MeshTesting
 
-/// What a server says of itself.
+/// Generates valid and invalid test vectors for a server's signed health report.
 enum ReportVectors {
-    /// Reads a report, and writes it again.
     static func again(_ bytes: [UInt8], in mesh: MeshID) throws -> [UInt8] {
         let report = try ServerReport(decoding: bytes)
         guard report.isAuthentic(in: mesh) else { throw Refusal.badSignature }

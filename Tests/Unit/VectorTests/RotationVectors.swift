@@ -6,12 +6,12 @@ internal import MeshStore
 import MeshTesting
 import MeshTrust
 
-/// A second version of the root document with another enrol key, what stands under it, and what
-/// does not.
+/// Generates the test vectors for key rotation: a root document with a new enrol key, certificates
+/// that it accepts and refuses, and changes of the mesh secret.
 enum RotationVectors {
     private static let other = TestMesh.key(90, 1)
 
-    /// The second version; the first ticket of the mesh stands.
+    /// The rotated root document, whose allowlist keeps the mesh's first ticket valid.
     static func second(_ mesh: TestMesh) throws -> RootDocument {
         let listed = TestMesh.copy(of: mesh).identity("till").certificate.ticket
         return try mesh.rotated(

@@ -5,7 +5,7 @@ import MeshReplication
 import MeshTesting
 import Testing
 
-/// What the servers of a site tell each other for its apps, good and refused.
+/// Generates valid and invalid test vectors for client tokens, diagnostic requests and server URLs.
 enum SiteVectors {
     static func write() throws {
         let grants = try ["orders:a:till-4/", "*:r"].map { try #require(AppGrant($0)) }

@@ -14,7 +14,7 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// One vector a file: comments, `format`, `expect` (`ok` or the refusal), then the bytes.
+/// A test vector's file: a description, the `format`, the expected outcome and the bytes in hex.
 struct Vector {
     static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         .appendingPathComponent("Vectors")
@@ -127,7 +127,7 @@ extension Vector {
         }
     }
 
-    @Test func `are accepted and written again as the same bytes, or refused as they say`() throws {
+    @Test func `re-encode to the same bytes, or are refused with the expected error`() throws {
         let vectors = try Vector.all().filter { $0.format != "admission" }
         #expect(Set(vectors.map(\.format)).count == 43)
         for vector in vectors {
@@ -141,9 +141,9 @@ extension Vector {
         }
     }
 
-    /// Makes the files anew from the code, for a change of format that is meant: WRITE_VECTORS=1.
+    /// Run this with WRITE_VECTORS=1 after an intended change of a format.
     @Test(.enabled(if: ProcessInfo.processInfo.environment["WRITE_VECTORS"] != nil))
-    func `are written anew where that is asked for`() throws {
+    func `are regenerated on request`() throws {
         let identity = mesh.identity("till")
         let author = Author(node: identity.certificate.node, life: Life(0x2_0000_0007))
         try writeRecords(author, identity.nodeKey)
@@ -201,6 +201,7 @@ extension Vector {
         ).write(comment)
     }
 
+    /// Also writes a truncated and an extended copy, if the decoder refuses them.
     func good(_ format: String, _ bytes: [UInt8], _ comment: String) throws {
         try Vector(name: "\(format)-ok.txt", format: format, expect: "ok", bytes: bytes).write(
             comment)

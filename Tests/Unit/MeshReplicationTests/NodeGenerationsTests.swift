@@ -5,12 +5,14 @@ import MeshCore
 import MeshTesting
 import Testing
 
-@Suite struct `The lives of a node` {
+/// A node that may have lost writes starts a new generation, which inherits a prefix of its earlier
+/// logs. A summary repeats such a list of prefixes, so that the logs can be deleted.
+@Suite struct `The writer generations of a node` {
     private func inherits(_ life: UInt64, _ through: UInt64) -> Inheritance {
         Inheritance(life: Life(life), through: through)
     }
 
-    @Test func `know what they say that they inherit, and nothing else`() {
+    @Test func `cover exactly the records that they inherit`() {
         var lives = Lives()
         lives.add(Life(2), inherits: [inherits(1, 80)])
         lives.add(Life(3), inherits: [inherits(2, 5), inherits(1, 100)])
@@ -28,7 +30,7 @@ import Testing
     }
 
     @Test(arguments: [[0, 1, 2], [2, 1, 0], [1, 2, 0]])
-    func `are sealed as far as the remaining seals say`(order: [UInt64]) {
+    func `are summarised up to the highest end in the remaining summaries`(order: [UInt64]) {
         var lives = Lives()
         for seal in order {
             lives.add(Life(sealing: seal), inherits: [inherits(9, 1), inherits(1, 10 + seal)])

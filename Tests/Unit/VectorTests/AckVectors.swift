@@ -5,9 +5,9 @@ import MeshCrypto
 import MeshReplication
 import MeshTesting
 
-/// Who holds a write: the question and the word, and what a request is called.
+/// Generates the test vectors for ack requests (format `want`), replica acks (format `holding`),
+/// rights requests, and the extensions for request IDs and ack levels.
 enum HoldingVectors {
-    /// Reads a word, and writes it again.
     static func again(_ bytes: [UInt8], in mesh: MeshID) throws -> [UInt8] {
         let holding = try Holding(decoding: bytes)
         guard holding.isAuthentic(in: mesh) else { throw Refusal.badSignature }
