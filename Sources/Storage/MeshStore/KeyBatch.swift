@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshCore
 internal import MeshReplication
 package import MeshRules
-internal import Synchronization
 
 /// Reads a list of keys in order, as `Store.get` would, with one snapshot for the uncached ones.
 package struct KeyBatch {
     /// A snapshot ends after this many bytes of values, because the caller may not want the rest.
     private static let bytesMax = 1 << 20
+    /// Each key of a snapshot reserves a cache entry, and these must not fill the cache.
+    private static let keysMax: Int = 2048
 
     private let store: Store
     private var names: ArraySlice<KeyName>
@@ -23,29 +25,28 @@ package struct KeyBatch {
         guard let name: KeyName = names.first else { return nil }
         defer { names.removeFirst() }
         if ready.isEmpty {
-            if let known = cached(name) { return known }
+            if let known = store.caches.keys.lookUp(name.key, in: name.scope).value { return known }
             ready = try readAhead()[...]
         }
         return ready.removeFirst()
     }
 
-    private func cached(_ name: KeyName) -> KeyState?? { store.caches.keys.withLock { $0[name] } }
-
     private func readAhead() throws -> [KeyState?] {
-        let generation: UInt64 = store.caches.keys.withLock { $0.generation }
+        let cache: ScopedCache<RecordKey, KeyState?> = store.caches.keys
+        let entries = names.prefix(Self.keysMax).map { ($0, cache.lookUp($0.key, in: $0.scope)) }
         let states: [KeyState?] = try store.read { snapshot in
             var (states, bytes): ([KeyState?], Int) = ([], 0)
-            for name in names {
+            for (name, entry) in entries {
                 let state: KeyState? =
-                    if let known = cached(name) { known } else { try snapshot.state(of: name) }
+                    if let known = entry.value { known } else { try snapshot.state(of: name) }
                 states.append(state)
                 for version in state?.versions ?? [] { bytes += version.record.body.count }
                 if bytes > Self.bytesMax { break }
             }
             return states
         }
-        for case (let name, let state?) in zip(names, states) {
-            store.caches.keys.withLock { $0.note(state, of: name, read: generation) }
+        for case ((let name, let entry), let state?) in zip(entries, states) {
+            if entry.value == nil { cache.fill(entry, with: state, for: name.key, in: name.scope) }
         }
         return states
     }

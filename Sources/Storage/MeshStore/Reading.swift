@@ -187,23 +187,26 @@ extension Store: SnapshotSource {
     /// What is asked for again and again, as a menu board does, is remembered until it changes.
     package func get(_ key: RecordKey, in scope: Scope) throws -> KeyState? {
         let name = KeyName(scope: scope, key: key)
-        let (known, generation) = caches.keys.withLock { ($0[name], $0.generation) }
-        if let known { return known }
+        let entry = caches.keys.lookUp(key, in: scope)
+        if let known = entry.value { return known }
         let (state, isIntact) = try read { (try $0.state(of: name), $0.damage.isEmpty) }
         // A key that corruption hides is read again, so that its scope counts as under repair.
-        if state != nil || isIntact {
-            caches.keys.withLock { $0.note(state, of: name, read: generation) }
-        }
+        if state != nil || isIntact { caches.keys.fill(entry, with: state, for: key, in: scope) }
         return state
     }
 
     /// A value computed from the records of a scope, cached until the scope changes.
     ///
-    /// The cache holds one value of each type, for the first scope that is used with that type.
+    /// The cache holds one value for each type and scope.
     package func cached<Value: Sendable>(from scope: Scope, _ load: () throws -> Value) throws
         -> Value
     {
-        try caches.derived.value(of: scope, orLoad: load)
+        let type = ObjectIdentifier(Value.self)
+        let entry = caches.derived.lookUp(type, in: scope)
+        if let known = entry.value, let value = known as? Value { return value }
+        let value: Value = try load()
+        caches.derived.fill(entry, with: value, for: type, in: scope)
+        return value
     }
 
     /// Keys that hold values, in key order, after `after`.

@@ -137,9 +137,6 @@ package final class Store: Sendable {
     /// The site of this server's applications. Partitions share that of the centre.
     package var appSite: String { identity.certificate.ticket.appSite }
 
-    /// Cached responses to list requests.
-    package var lists: ListCache { caches.lists }
-
     /// The threads on which tasks read.
     package var readers: Readers { records.readers }
 

@@ -121,28 +121,27 @@ import Testing
         let (store, other) = (server.store, Scope("other@all")!)
         try await store.put(other, "soup", "leek")
         _ = try store.text(other, "soup")
-        let page = ListCache.Name(scope: other, query: "")
-        store.lists.note([1], as: page, at: store.lists.find(page).mark)
+        _ = store.cachedPage("", in: other) { [1] }
 
         try await server.write(.put, 0..<200)
         #expect(try store.text(server.scope, MenuServer.key(0)) != nil)
         try server.remove([1])
         #expect(try store.liveCount(in: server.scope) == 199)
         #expect(try CacheOnly.attempt { try store.text(other, "soup") } == "leek")
-        #expect(store.lists.find(page).page == [1])
+        #expect(store.cachedPage("", in: other) { [2] } == [1])
         #expect(try CacheOnly.attempt { try store.text(server.scope, MenuServer.key(0)) } == nil)
     }
 
     @Test func `an expired cursor evicts the cached pages that may carry it`() async throws {
         let server = try await MenuServer()
         defer { server.store.close() }
-        let (store, page) = (server.store, ListCache.Name(scope: Scope("other@all")!, query: ""))
+        let (store, other) = (server.store, Scope("other@all")!)
         try await server.write(.put, [0])
         let cursor = Bookmark(position: store.lastPosition, checkpoint: nil)
-        store.lists.note([1], as: page, at: store.lists.find(page).mark)
+        _ = store.cachedPage("", in: other) { [1] }
         try server.remove([1])
-        #expect(store.lists.find(page).page == [1])
+        #expect(store.cachedPage("", in: other) { [2] } == [1])
         #expect(try store.bookmarks.resume(cursor, of: store.epoch) { _ in true } == nil)
-        #expect(store.lists.find(page).page == nil)
+        #expect(store.cachedPage("", in: other) { [2] } == [2])
     }
 }

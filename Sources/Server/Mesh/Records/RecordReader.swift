@@ -125,12 +125,7 @@ package struct RecordReader: Sendable {
     package func cachedPage(
         of listing: Listing, named name: String, encode: () throws -> [UInt8]
     ) rethrows -> [UInt8] {
-        let name = ListCache.Name(scope: listing.scope, query: name)
-        let (known, mark) = store.lists.find(name)
-        if let known { return known }
-        let bytes = try encode()
-        store.lists.note(bytes, as: name, at: mark)
-        return bytes
+        try store.cachedPage(name, in: listing.scope, encode: encode)
     }
 
     /// Validates the key after which a page starts.

@@ -1,35 +1,51 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
+package import MeshCore
 internal import MeshReplication
 internal import MeshRules
 internal import Synchronization
 
 /// Everything that a store caches of its records, and the rules for invalidating it.
 final class ReadCaches: Sendable {
-    let keys = Mutex(KeyCache())
-    let lists = ListCache()
-    let policies = Mutex(PolicyCache())
+    /// The value is nil for a key that is known to be absent. Costs are estimated bytes.
+    let keys: ScopedCache<RecordKey, KeyState?> = ScopedCache(
+        capacity: 4 << 20, entryCostMax: 256 << 10
+    ) { _, state in (state??.versions ?? []).reduce(512) { $0 + $1.record.body.count + 256 } }
+    /// Encoded pages of lists, by their query.
+    let lists: ScopedCache<String, [UInt8]> = ScopedCache(
+        capacity: 4 << 20, entryCostMax: 1 << 20
+    ) { query, page in query.utf8.count + (page?.count ?? 0) + 256 }
+    let policies: ScopedCache<String, CurrentPolicy> = ScopedCache(capacity: 4 << 20) { name, _ in
+        name.utf8.count + 128
+    }
+    /// Values that the store's users compute from a scope, by their type.
+    let derived: ScopedCache<ObjectIdentifier, any Sendable> = ScopedCache(capacity: 64)
     /// Valid for one feed position, so it needs no invalidation.
     let bookmarks = Mutex(Bookmarks())
     let counts = CountCache()
-    let derived: DerivedValues = DerivedValues()
-    let watches: Watches = Watches()
+    /// Validities for caches outside the store, by the key's hash. A collision only ends one early.
+    fileprivate let watches: ScopedCache<Int, Never> = ScopedCache(capacity: 32_768)
+    fileprivate let access: Mutex<Validity> = Mutex(Validity())
 
     /// Call after a commit and before its jobs are answered.
     func invalidate(_ touched: TouchedKeys, policies touchesPolicies: Bool) {
-        keys.withLock { $0.forget(touched) }
-        lists.forget(touched)
+        keys.invalidate(touched) { $0 }
+        lists.invalidate(touched)
         derived.invalidate(touched)
         if touchesPolicies { invalidatePolicies() }
-        // This comes last, so that a new validity never covers an old entry of the caches above.
-        watches.end(touched)
+        // These come last, so that a new validity never covers an old entry of the caches above.
+        let touchesTokens: Bool =
+            touched.touchesMesh && touched.scopes.contains { $0.namespace == AppToken.namespace }
+        if touched.areUnknown || touchesTokens { endAccess() }
+        watches.invalidate(touched) { $0.hashValue }
     }
 
     func invalidatePolicies() {
-        policies.withLock { $0.forget() }
-        watches.endAccess()
+        policies.removeAll()
+        endAccess()
     }
+
+    func endAccess() { access.withLock { exchange(&$0, with: Validity()).end() } }
 
     /// Call after another process has committed.
     func invalidateAll() {
@@ -38,39 +54,23 @@ final class ReadCaches: Sendable {
     }
 }
 
-/// Values that the store's users compute from the records of a scope, one for each type.
-final class DerivedValues: Sendable {
-    private struct Entry {
-        let scope: Scope
-        var value: (any Sendable)?
-        var generation: UInt64 = 0
+extension Store {
+    /// Holds while the tokens, the namespace policies and this server's groups stay the same.
+    package var accessValidity: Validity { caches.access.withLock { $0 } }
+
+    /// Holds while `get` returns the same for a key.
+    package func validity(of key: RecordKey, in scope: Scope) -> Validity {
+        caches.watches.lookUp(key.hashValue, in: scope).validity
     }
 
-    private let entries: Mutex<[ObjectIdentifier: Entry]> = Mutex([:])
-
-    /// Loads outside the lock, which event loops take. A value that was read before a change is
-    /// not cached after it.
-    func value<Value: Sendable>(of scope: Scope, orLoad load: () throws -> Value) throws -> Value {
-        let key = ObjectIdentifier(Value.self)
-        let known: Entry = entries.withLock { entries in
-            if let entry = entries[key] { return entry }
-            let entry = Entry(scope: scope)
-            entries[key] = entry
-            return entry
-        }
-        guard known.scope == scope else { return try load() }
-        if let cached = known.value, let value = cached as? Value { return value }
-        let value: Value = try load()
-        entries.withLock { if $0[key]?.generation == known.generation { $0[key]?.value = value } }
-        return value
-    }
-
-    func invalidate(_ touched: TouchedKeys) {
-        entries.withLock { entries in
-            for (key, entry) in entries
-            where touched.areUnknown || touched.scopes.contains(entry.scope) {
-                entries[key] = Entry(scope: entry.scope, generation: entry.generation + 1)
-            }
-        }
+    /// Returns the encoded page for a list query from memory, until its scope changes.
+    package func cachedPage(_ query: String, in scope: Scope, encode: () throws -> [UInt8]) rethrows
+        -> [UInt8]
+    {
+        let entry = caches.lists.lookUp(query, in: scope)
+        if let known = entry.value { return known }
+        let page: [UInt8] = try encode()
+        caches.lists.fill(entry, with: page, for: query, in: scope)
+        return page
     }
 }

@@ -187,7 +187,7 @@ package struct FeedBookmarks: Sendable {
     ) throws -> FollowerStart? {
         let start = try start(at: bookmark, of: epoch, scopes)
         // The follower lists again, and a cached page must not give it the same expired bookmark.
-        if start == nil, epoch == store.epoch { store.lists.forget(.unknown) }
+        if start == nil, epoch == store.epoch { store.caches.lists.removeAll() }
         return start
     }
 

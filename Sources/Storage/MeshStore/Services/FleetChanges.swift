@@ -112,7 +112,7 @@ package struct FleetChanges: Sendable {
     }
 
     private func merge(_ changes: some Sequence<FleetChange>) -> [FleetChange] {
-        defer { store.caches.watches.endAccess() }
+        defer { store.caches.endAccess() }
         return store.fleetCache.state.withLock { state in changes.filter { state.insert($0) } }
     }
 

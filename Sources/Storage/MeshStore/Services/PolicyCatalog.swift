@@ -4,27 +4,6 @@ internal import MeshCore
 package import MeshReplication
 internal import MeshRules
 internal import MeshTrust
-internal import Synchronization
-
-/// Policies as readers need them: the one of each namespace for new writes.
-struct PolicyCache {
-    private var known: [String: CurrentPolicy] = [:]
-    private(set) var generation = 0
-
-    subscript(namespace: String) -> CurrentPolicy? { known[namespace] }
-
-    mutating func forget() {
-        known = [:]
-        generation += 1
-    }
-
-    /// What was read before a change is not remembered after it.
-    mutating func note(_ policy: CurrentPolicy, of namespace: String, read generation: Int) {
-        guard generation == self.generation else { return }
-        if known.count >= StoreLimits.cached { known = [:] }
-        known[namespace] = policy
-    }
-}
 
 /// What new writes of a namespace follow.
 package struct CurrentPolicy: Sendable {
@@ -67,12 +46,12 @@ package struct PolicyCatalog: Sendable {
         if let builtIn = BuiltIn.policy(of: namespace) {
             return CurrentPolicy(policy: builtIn, acknowledged: .local)
         }
-        let (known, generation) = store.caches.policies.withLock { ($0[namespace], $0.generation) }
-        if let known { return known }
+        let entry = store.caches.policies.lookUp(namespace, in: NamespacePolicy.scope)
+        if let known = entry.value { return known }
         guard let document = try all(of: namespace).first?.document else { return nil }
         let current = CurrentPolicy(
             policy: document.policy, acknowledged: document.acknowledged)
-        store.caches.policies.withLock { $0.note(current, of: namespace, read: generation) }
+        store.caches.policies.fill(entry, with: current, for: namespace, in: NamespacePolicy.scope)
         return current
     }
 
