@@ -34,11 +34,10 @@ package struct RuleCache: Sendable {
         }
     }
 
-    private static let namespacesMax: Int = 4096
     /// The limit of `CounterSummary.size` for all counters together, which is about 4 MB.
     private static let counterSizeMax: Int = 250_000
 
-    private var namespaces: [String: Policies] = [:]
+    private var namespaces: BoundedCache<String, Policies> = BoundedCache(capacity: 4096)
     private var counters: [KeyName: CounterSummary] = [:]
     private var counterSize: Int = 0
 
@@ -52,7 +51,6 @@ package struct RuleCache: Sendable {
             let versions: [HeldVersion] = known.key.flatMap { keys[$0] } ?? []
             if versions.elementsEqual(known.sources, by: { $0.id == $1 }) { return known }
         }
-        if namespaces.count >= Self.namespacesMax { namespaces = [:] }
         let found = Policies(of: namespace, in: keys, root: root)
         namespaces[namespace] = found
         return found

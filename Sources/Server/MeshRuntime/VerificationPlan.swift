@@ -8,10 +8,8 @@ internal import MeshReplication
 ///
 /// A wrong prediction costs only time: the writer verifies whatever it lacks.
 struct VerificationPlan {
-    private static let logsMax: Int = 16_384
-
     /// Where each log will end once the messages that were planned have been stored.
-    private var frontiers: [LogName: UInt64] = [:]
+    private var frontiers: BoundedCache<LogName, UInt64> = BoundedCache(capacity: 16_384)
 
     /// Returns the sequence number after which the message's commits are worth verifying.
     mutating func start(of message: CommitsMessage) -> UInt64 {
@@ -19,7 +17,7 @@ struct VerificationPlan {
         let frontier: UInt64 = frontiers[message.log] ?? message.after
         // Beyond a gap the rules keep only the last header.
         guard message.after <= frontier else { return message.through - 1 }
-        set(max(frontier, message.through), for: message.log)
+        frontiers[message.log] = max(frontier, message.through)
         return frontier
     }
 
@@ -28,14 +26,9 @@ struct VerificationPlan {
         if outcome.refusal != nil {
             frontiers[message.log] = nil
         } else if outcome.frontier < message.through {
-            set(outcome.frontier, for: message.log)
+            frontiers[message.log] = outcome.frontier
         } else {
-            set(max(outcome.frontier, frontiers[message.log] ?? 0), for: message.log)
+            frontiers[message.log] = max(outcome.frontier, frontiers[message.log] ?? 0)
         }
-    }
-
-    private mutating func set(_ frontier: UInt64, for log: LogName) {
-        if frontiers.count >= Self.logsMax, frontiers[log] == nil { frontiers = [:] }
-        frontiers[log] = frontier
     }
 }

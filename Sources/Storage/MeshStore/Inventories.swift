@@ -9,8 +9,7 @@ internal import Synchronization
 
 /// The lists of some logs: one never changes, since its name is its hash.
 package final class InventoryCache: Sendable {
-    private static let countMax = 64
-    private let known = Mutex<[[[UInt8]]: [[UInt8]]]>([:])
+    private let known = Mutex(BoundedCache<[[UInt8]], [[UInt8]]>(capacity: 64))
 
     /// Nothing was read yet.
     package init() {}
@@ -19,10 +18,7 @@ package final class InventoryCache: Sendable {
         if let lists = known.withLock({ $0[names] }) { return lists }
         let lists = try read()
         guard lists.count == names.count else { return nil }
-        known.withLock {
-            if $0.count >= Self.countMax { $0.removeAll() }
-            $0[names] = lists
-        }
+        known.withLock { $0[names] = lists }
         return lists
     }
 }

@@ -26,14 +26,15 @@ package protocol TrustRows {
 /// earlier one stands.
 package final class TrustDirectory: Sendable {
     private struct Known {
-        var certificates: [NodeID: [Certificate]] = [:]
+        var certificates: BoundedCache<NodeID, [Certificate]> =
+            BoundedCache(capacity: StoreLimits.cached)
         var revokedLogs: RevokedLogs?
         /// Whether the writer has loaded `revokedLogs`. A reader's snapshot may be outdated.
         var isLoadedByWriter: Bool = false
         /// The revocations whose signatures were checked, by the hash of their bytes.
         var revocations: RevocationCache = RevocationCache()
         /// Certificates whose signatures were checked, by the hash of their bytes.
-        var verified: [Digest: Certificate] = [:]
+        var verified: BoundedCache<Digest, Certificate> = BoundedCache(capacity: verifiedMax)
     }
 
     /// Every survey reads all certificates, so a smaller cache than the fleet would never hit.
@@ -56,11 +57,8 @@ package final class TrustDirectory: Sendable {
     package func certificates(of node: NodeID, _ db: some TrustRows) throws -> [Certificate] {
         if let list = known.withLock({ $0.certificates[node] }) { return list }
         let list = try storedCertificates(of: node, db)
-        known.withLock {
-            if $0.certificates.count >= StoreLimits.cached { $0.certificates.removeAll() }
-            // What is not known may be any minute.
-            if !list.isEmpty { $0.certificates[node] = list }
-        }
+        // An unknown node's certificate may arrive at any time.
+        if !list.isEmpty { known.withLock { $0.certificates[node] = list } }
         return list
     }
 
@@ -76,10 +74,7 @@ package final class TrustDirectory: Sendable {
         let hash: Digest = Blake2b.hash(bytes)
         if let certificate = known.withLock({ $0.verified[hash] }) { return certificate }
         guard let certificate = try? Certificate(decoding: bytes, root: root) else { return nil }
-        known.withLock {
-            if $0.verified.count >= Self.verifiedMax { $0.verified.removeAll() }
-            $0.verified[hash] = certificate
-        }
+        known.withLock { $0.verified[hash] = certificate }
         return certificate
     }
 

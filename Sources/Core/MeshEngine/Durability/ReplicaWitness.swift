@@ -15,7 +15,7 @@ struct ReplicaWitness {
 
     private let identity: Membership.Identity
     /// The latest gapless run of each log, which answers most requests without the store.
-    private var runs: [LogName: HeldRun] = [:]
+    private var runs: BoundedCache<LogName, HeldRun> = BoundedCache(capacity: runsMax)
     private var requests: HoldingQuestions<LinkID> = HoldingQuestions()
     private var relayed: HoldingQuestions<LinkID> = HoldingQuestions()
     /// The logs that the store is looking up.
@@ -91,13 +91,12 @@ struct ReplicaWitness {
         }
         guard isComplete, message.through == outcome.frontier, let commit = outcome.commit else {
             // The commit for which a request has waited may be complete although others are not.
-            if runs.removeValue(forKey: log) != nil, let open = requests.first(for: log) {
+            if runs[log].take() != nil, let open = requests.first(for: log) {
                 findCommit(open.through, of: log, for: open.asker, &out)
             }
             return
         }
         let start: UInt64? = runs[log].flatMap { $0.through == outcome.before ? $0.after : nil }
-        if runs[log] == nil, runs.count >= Self.runsMax { runs = [:] }
         let run = HeldRun(after: start ?? outcome.before, through: outcome.frontier, commit: commit)
         runs[log] = run
         if !isDraining { acknowledge(run, of: log, &out) }

@@ -5,9 +5,8 @@ internal import MeshMembership
 
 /// Thins out the server reports that cross a metered link. A change of health always passes.
 struct ReportThrottle {
-    private static let serversMax = 4096
-
-    private var sent: [NodeID: (content: ServerReport.Content, at: Instant)] = [:]
+    private var sent: BoundedCache<NodeID, (content: ServerReport.Content, at: Instant)> =
+        BoundedCache(capacity: 4096)
 
     /// - Parameter isToSite: whether the peer is not central, and so ignores the reported issues.
     mutating func admits(_ report: ServerReport, isToSite: Bool = false, now: Instant) -> Bool {
@@ -18,7 +17,6 @@ struct ReportThrottle {
                 isQuiet ? ReportTuning.meteredQuietInterval : ReportTuning.meteredBusyInterval
             guard now.since(last.at) >= interval else { return false }
         }
-        if sent.count >= Self.serversMax { sent = [:] }
         sent[report.node] = (report.content, now)
         return true
     }

@@ -7,14 +7,13 @@ internal import MeshMembership
 /// Pings idle links, closes silent ones, and measures each peer's round trip and clock offset.
 struct KeepAlive {
     private let tuning: EngineTuning
-    private let learnedMax: Int
     private var states: [LinkID: (liveness: Liveness, isSameSite: Bool)] = [:]
     /// What earlier metered links have shown about the NAT timeout on the path to a peer.
-    private var learned: [NodeID: KeepAliveInterval] = [:]
+    private var learned: BoundedCache<NodeID, KeepAliveInterval>
 
     init(limits: EngineLimits, tuning: EngineTuning) {
         self.tuning = tuning
-        learnedMax = limits.links
+        learned = BoundedCache(capacity: limits.links)
     }
 
     subscript(id: LinkID) -> Liveness? { states[id]?.liveness }
@@ -37,7 +36,6 @@ struct KeepAlive {
         guard let liveness = self[link.id], let before = liveness.keepAlive else { return }
         var after: KeepAliveInterval = before
         if reason.isLoss { after.lost(idle: now.since(liveness.lastHeard)) }
-        if learned[link.node] == nil, learned.count >= learnedMax { learned = [:] }
         learned[link.node] = after
         if after.current < before.current {
             out.emit(.note(.keepAliveShortened(to: after.current), nil))

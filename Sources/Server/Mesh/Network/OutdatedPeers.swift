@@ -4,12 +4,12 @@ internal import MeshCore
 
 /// Remembers the servers whose release is too old to link here, by `SITE/NAME`.
 struct OutdatedPeers: Sendable {
-    /// The names come from signed tickets, so only a larger fleet reaches this limit.
-    private static let countMax: Int = 65_536
     /// A server that has not tried for this long may be away for another reason.
     private static let lifetime: Duration = .seconds(3600)
 
-    private var entries: [String: (reason: String, last: Instant)] = [:]
+    /// The names come from signed tickets, so only a larger fleet reaches the capacity.
+    private var entries: BoundedCache<String, (reason: String, last: Instant)> =
+        BoundedCache(capacity: 65_536)
 
     func reason(for name: String, at now: Instant) -> String? {
         entries[name].flatMap { now.since($0.last) < Self.lifetime ? $0.reason : nil }
@@ -18,7 +18,6 @@ struct OutdatedPeers: Sendable {
     /// - Returns: whether the server was not known to be outdated.
     mutating func insert(_ name: String, reason: String, at now: Instant) -> Bool {
         let isNew: Bool = self.reason(for: name, at: now) == nil
-        if isNew, entries.count >= Self.countMax { entries.removeAll() }
         entries[name] = (reason, now)
         return isNew
     }

@@ -9,10 +9,8 @@ internal import Synchronization
 final class ServerNames: Sendable {
     private struct Cache {
         var version: Int = 0
-        var servers: [NodeID: Acknowledgement.Server] = [:]
+        var servers: BoundedCache<NodeID, Acknowledgement.Server> = BoundedCache(capacity: 1024)
     }
-
-    private static let countMax: Int = 1024
 
     /// The list for a write that is only on this server.
     let onlyOwn: [Acknowledgement.Server]
@@ -45,7 +43,6 @@ final class ServerNames: Sendable {
         }
         let server = Acknowledgement.Server(site: ticket.site, name: ticket.node)
         cache.withLock { cache in
-            if cache.servers.count >= Self.countMax { cache.servers = [:] }
             if cache.version == version { cache.servers[node] = server }
         }
         return server
