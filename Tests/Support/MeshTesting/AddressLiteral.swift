@@ -6,7 +6,7 @@ public import MeshCore
 extension Address: ExpressibleByStringInterpolation {
     /// Traps if the text is not a valid address.
     public init(stringLiteral text: String) {
-        guard let address = Address(text) else { preconditionFailure("'\(text)' is not an address") }
+        guard let address = Address(text) else { preconditionFailure("'\(text)' is invalid") }
         self = address
     }
 }

@@ -37,7 +37,7 @@ import Testing
         }
     }
 
-    @Test func `hold a cancellation that applies only if the other node's copy is present`() throws {
+    @Test func `hold a cancellation that applies only if the other copy is present`() throws {
         func cell(count: UInt64, total: Int64, _ extensions: Extensions = .none) throws -> Record {
             var entry = CounterCell.Entry(life: Life(9))
             (entry.count, entry.total) = (count, total)

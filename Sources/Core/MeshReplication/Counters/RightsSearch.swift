@@ -71,7 +71,7 @@ package struct RightsSearch: Sendable {
     private static let interestPeriod: Duration = .seconds(1)
     /// Writes beyond this limit are completed at once, without rights.
     package static let wantsMax: Int = 4096
-    /// The limit of `PendingWrite.further`, which is below that of a link's open requests.
+    /// The limit of `WaitingWrite.further`, which is below that of a link's open requests.
     package static let furtherMax: Int = 48
 
     private var waiting: [Waiting] = []
