@@ -54,14 +54,16 @@ struct ChangedKeys {
     ) throws -> TombstoneRuns.Content {
         var content = TombstoneRuns.Content.nothing
         try snapshot.db.each(selectLive, list: [.int(scope), .text(key)]) { row in
-            content = try snapshot.record(row)?.held.record.kind == .delete ? .tombstones : .value
+            content =
+                try snapshot.verifier.record(row)?.held.record.kind == .delete
+                ? .tombstones : .value
             return content == .tombstones
         }
         return content
     }
 
     private static let selectLive = """
-        SELECT \(SQLiteSnapshot.recordColumns) FROM record
+        SELECT \(RowVerifier.recordColumns) FROM record
         WHERE gone IS NULL AND scope = ? AND key = ?
         """
 }

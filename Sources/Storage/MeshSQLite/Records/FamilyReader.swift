@@ -88,15 +88,16 @@ struct FamilyReader {
         let log = log(of: life)
         guard let key = try snapshot.caches.key(db, log) else { return nil }
         let shown = LogHead.Shown(try snapshot.evidence(of: log).map(\.header), in: snapshot.mesh)
-        guard let row = try snapshot.logRow(key, log) else {
+        guard let row = try snapshot.verifier.logRow(key, log) else {
             return shown.map { LogHead(frontier: 0, id: .zero, inherits: [], shown: $0) }
         }
         let first =
             row.header.first == 1
-            ? row.header : try snapshot.commits(of: log, key, overlapping: 1...1).first?.header
+            ? row.header
+            : try snapshot.verifier.commits(of: log, key, overlapping: 1...1).first?.header
         var head = LogHead(
             frontier: row.frontier, id: row.head, inherits: first?.inherits ?? [], shown: shown,
-            firstHole: try snapshot.firstHole(key))
+            firstHole: try snapshot.logHeads.firstHole(key))
         head.hasBeginning = first != nil
         return head
     }

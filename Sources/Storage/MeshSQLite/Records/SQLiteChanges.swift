@@ -332,16 +332,16 @@ final class SQLiteChanges {
         verified = VerifiedRows()  // The row gets another position.
         let found = try db.first(
             """
-            SELECT \(SQLiteSnapshot.recordColumns) FROM record
+            SELECT \(RowVerifier.recordColumns) FROM record
             WHERE scope = ? AND author = ? AND sequence = ?
             """, .int(key.scope), .int(key.author), .sequence(sequence)
         ) { row -> (place: RecordPlace, key: RecordKey)? in
             guard let record = try? Record(decoding: seal.opened(row.bytes(6))) else { return nil }
-            return (SQLiteSnapshot.place(row, id: id), record.key)
+            return (RowVerifier.place(row, id: id), record.key)
         }
         guard case (var place, let name)? = found.flatMap(\.self) else { return }
-        let snapshot = SQLiteSnapshot(db, caches: caches, trust: trust, seal: seal)
-        place.merge = try snapshot.signedMerge(at: place)?.rawValue ?? place.merge
+        let verifier = RowVerifier(db, caches: caches, trust: trust, seal: seal)
+        place.merge = try verifier.signedMerge(at: place)?.rawValue ?? place.merge
         try keys.note(.other, key: name.utf8, in: key.scope, db)
         // Whoever follows may have looked while its key did not show it.
         counters.advance(at: wall)

@@ -102,7 +102,7 @@ struct SQLiteFacts {
             facts.commits[log] = try commits(of: log, ranges, withRows: false)
         }
         for log in needs.lastCommits {
-            facts.lastCommits[log] = try snapshot.lastCommit(of: log)
+            facts.lastCommits[log] = try snapshot.verifier.lastCommit(of: log)
             facts.ends[log] = try snapshot.end(of: log).map { ($0.header, $0.signature) }
         }
         for (log, ranges) in needs.records {
@@ -111,15 +111,17 @@ struct SQLiteFacts {
                 (facts.commits[log] ?? []).map(\.header)
                 + [facts.ends[log]?.header].compactMap(\.self)
             for range in Self.joined(ranges, headers) {
-                all += try snapshot.records(of: log, in: range).map { ($0.held, $0.isLive) }
+                all += try snapshot.verifier.records(of: log, in: range).map {
+                    ($0.held, $0.isLive)
+                }
             }
             facts.records[log] = all
         }
         for (log, places) in needs.gaps {
             facts.gaps[log] = try places.sorted().map { place in
                 CommitGap(
-                    before: try snapshot.nearest(to: place, of: log, isBefore: true),
-                    after: try snapshot.nearest(to: place, of: log, isBefore: false))
+                    before: try snapshot.verifier.nearest(to: place, of: log, isBefore: true),
+                    after: try snapshot.verifier.nearest(to: place, of: log, isBefore: false))
             }
         }
     }
@@ -153,10 +155,10 @@ struct SQLiteFacts {
         // Each commit is read once, however many of its records are asked for.
         var covered: UInt64 = 0
         for range in Self.merged(ranges) where range.upperBound > covered {
-            for commit in try snapshot.commits(of: log, key, overlapping: range)
+            for commit in try snapshot.verifier.commits(of: log, key, overlapping: range)
             where all[commit.header.first] == nil {
                 all[commit.header.first] =
-                    withRows ? try snapshot.withRows(commit, key) : commit
+                    withRows ? try snapshot.verifier.withRows(commit, key) : commit
                 covered = max(covered, commit.header.last)
             }
         }
@@ -183,7 +185,7 @@ struct SQLiteFacts {
 
     private func undone(by log: LogName, _ range: ClosedRange<UInt64>) throws -> [KeptVersion] {
         guard let key = try snapshot.caches.key(db, log) else { return [] }
-        return try snapshot.records(
+        return try snapshot.verifier.records(
             """
             WHERE by_author = ? AND scope = ? AND by_sequence BETWEEN ? AND ? AND gone IS NOT NULL
             """, .int(key.author), .int(key.scope), .sequence(range.lowerBound),
@@ -196,7 +198,7 @@ struct SQLiteFacts {
         for life in try snapshot.family(name).heads.all.keys.sorted() {
             let log = LogName(scope: name.scope, author: Author(node: name.node, life: life))
             guard let key = try snapshot.caches.key(db, log) else { continue }
-            all += try snapshot.records(
+            all += try snapshot.verifier.records(
                 "WHERE scope = ? AND author = ? AND gone IS NOT NULL", .int(key.scope),
                 .int(key.author)
             ).map { KeptVersion(scope: $0.log.scope, held: $0.held) }
@@ -227,11 +229,11 @@ struct SQLiteFacts {
         var all: [KeptPlace] = []
         try db.each(
             """
-            SELECT \(SQLiteSnapshot.recordColumns) FROM record WHERE undo = ? AND gone IS NOT NULL
+            SELECT \(RowVerifier.recordColumns) FROM record WHERE undo = ? AND gone IS NOT NULL
             ORDER BY gone LIMIT ?
             """, list: [.int(share.number), .int(Int64(count))]
         ) { row in
-            if let one = try snapshot.record(row) {
+            if let one = try snapshot.verifier.record(row) {
                 all.append(
                     KeptPlace(
                         log: one.log, sequence: one.held.dot.sequence, id: one.held.id,
@@ -245,7 +247,7 @@ struct SQLiteFacts {
 
     /// A place that is part of no digest and has a live record: its commit has rotted.
     private func unproven(_ limit: Int) throws -> [KeptVersion] {
-        try snapshot.records(
+        try snapshot.verifier.records(
             """
             WHERE gone IS NULL AND merge <> ? AND (scope, author, sequence) IN
                 (SELECT scope, author, sequence FROM damage) LIMIT ?

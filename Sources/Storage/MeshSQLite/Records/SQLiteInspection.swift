@@ -128,7 +128,8 @@ struct SQLiteInspection {
     private static func isHiddenByRun(_ part: Part, _ snapshot: SQLiteSnapshot) throws -> Bool {
         let runs = TombstoneRuns(scope: part.key.scope, db: snapshot.db)
         if try runs.isEmpty { return false }
-        return try snapshot.records(of: part.commit.header.log, in: part.range).contains { row in
+        return try snapshot.verifier.records(of: part.commit.header.log, in: part.range).contains {
+            row in
             try row.isLive && row.held.record.kind == .put
                 && runs.run(containing: row.held.record.key.utf8) != nil
         }
@@ -234,7 +235,7 @@ struct SQLiteInspection {
         _ key: LogKey, _ header: CommitHeader, signature: Signature, snapshot: SQLiteSnapshot
     ) throws -> LostCommit? {
         guard try snapshot.caches.key(snapshot.db, header.log) == key,
-            try snapshot.commits(of: header.log, key, overlapping: header.range).isEmpty,
+            try snapshot.verifier.commits(of: header.log, key, overlapping: header.range).isEmpty,
             header.isSigned(signature, in: snapshot.mesh)
         else { return nil }
         let ids = try snapshot.rows(of: header.log, in: header.range).map(\.id)

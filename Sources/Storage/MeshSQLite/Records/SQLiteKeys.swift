@@ -10,7 +10,7 @@ internal import MeshStore
 extension SQLiteSnapshot {
     func versions(of key: KeyName) throws -> [(held: HeldVersion, position: FeedPosition)] {
         guard let scope = try caches.scopeID(db, key.scope) else { return [] }
-        return try records(
+        return try verifier.records(
             "WHERE scope = ? AND key = ? AND gone IS NULL", .int(scope), .text(key.key.utf8)
         ).map { ($0.held, FeedPosition(column: $0.arrival)) }
     }
@@ -71,14 +71,14 @@ extension SQLiteSnapshot {
         while let start = resume.take() {
             try db.each(
                 """
-                SELECT \(Self.recordColumns) FROM record WHERE scope = ? AND gone IS NULL
+                SELECT \(RowVerifier.recordColumns) FROM record WHERE scope = ? AND gone IS NULL
                 AND key \(comparison) ? ORDER BY key
                 """, list: [.int(scope), .text(start)]
             ) { row in
                 let key = row.bytes(4)
                 let isNew = all.last?.key != key
                 if isNew, all.count == limit { return false }
-                let one = try record(row)
+                let one = try verifier.record(row)
                 // A corrupt index may lead backwards, and the scan must still end.
                 if isNew, one?.held.record.kind == .delete, start.lexicographicallyPrecedes(key) {
                     resume = try skip(key)

@@ -10,71 +10,16 @@ internal import MeshTrust
 
 /// What readers ask of a snapshot besides records and commits.
 extension SQLiteSnapshot {
-    /// Where a row stands, under a name that is given.
-    static func place(_ row: SQLRow, id: Digest) -> RecordPlace {
-        let log = LogKey(scope: row.int(1), author: row.int(2))
-        var place = RecordPlace(
-            log: log, sequence: row.sequence(3), id: id,
-            merge: UInt8(truncatingIfNeeded: row.int(7)), gone: nil)
-        if !row.isNull(8) {
-            place.gone = (
-                row.sequence(8), UndoShare(number: row.int(9)),
-                LogKey(scope: log.scope, author: row.int(10)), row.sequence(11)
-            )
-        }
-        return place
-    }
-
-    /// Whether a commit proves that a record stands at a place, where the sum of its row does not.
-    func isProven(_ hash: Digest, _ place: RecordPlace) throws -> Bool {
-        guard let scope = try caches.scope(db, place.log.scope),
-            let author = try caches.author(db, place.log.author),
-            (1...Dot.sequenceMax).contains(place.sequence)
-        else { return false }
-        let log = LogName(scope: scope, author: author)
-        let range = place.sequence...place.sequence
-        guard let commit = try commits(of: log, place.log, overlapping: range).first else {
-            return false
-        }
-        let (first, rows) = (commit.header.first, try withRows(commit, place.log).rows)
-        let ids = commit.proof.presentOffsets.compactMap { rows[first + UInt64($0)]?.id }
-        return rows[place.sequence]?.id == hash && ids.count == commit.proof.presentCount
-            && commit.proof.root(present: ids) == commit.header.root
-    }
-
-    /// The merge kind of a rotten row, by the policy that its commit names.
-    ///
-    /// A record's hash does not cover that column. The row's own word counts only where the commit
-    /// or the policy cannot be read either.
-    func signedMerge(at place: RecordPlace) throws -> MergeKind? {
-        let stored = MergeKind(rawValue: place.merge)
-        guard let scope = try caches.scope(db, place.log.scope),
-            let author = try caches.author(db, place.log.author)
-        else { return stored }
-        guard let name = BuiltIn.policyKey(of: scope.namespace) else {
-            return BuiltIn.policy(of: scope.namespace)?.merge
-        }
-        let log = LogName(scope: scope, author: author)
-        let named = try commit(of: log, holding: place.sequence)?.header.policy
-        guard let policies = try caches.scopeID(db, name.scope) else { return stored }
-        // Not by `versions(of:)`: its prepared statement may be the one that has met the row.
-        let documents = try records(
-            "WHERE gone IS NULL AND key = ? AND scope = ?", .text(name.key.utf8), .int(policies)
-        ).map(\.held.record.body)
-        return PolicyDocument.ordered(documents, root: trust.root).map(\.policy)
-            .first { $0.id(for: scope.namespace, in: mesh) == named }?.merge ?? stored
-    }
-
     func feed(after position: FeedPosition, limit: Int) throws -> [FeedEntry] {
         var page = FeedPage(after: position, limit: limit)
         try page.read(
             db,
             """
-            SELECT \(Self.recordColumns) FROM record WHERE arrival > ? AND gone IS NULL
+            SELECT \(RowVerifier.recordColumns) FROM record WHERE arrival > ? AND gone IS NULL
             ORDER BY arrival LIMIT ?
             """
         ) { row in
-            try record(row).map {
+            try verifier.record(row).map {
                 .came($0.log.scope, $0.held, at: FeedPosition(column: $0.arrival))
             }
         }
@@ -92,45 +37,15 @@ extension SQLiteSnapshot {
         return page.entries
     }
 
-    func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)] {
-        guard let id = try caches.scopeID(db, scope) else { return [] }
-        let holes = try db.rows(
-            "SELECT author, min(sequence) FROM damage WHERE scope = ? GROUP BY author", .int(id)
-        ) { ($0.int(0), max($0.sequence(1), 1)) }
-        let firstHoles = Dictionary(holes, uniquingKeysWith: min)
-        let withEvidence = Set(
-            try db.rows("SELECT author FROM evidence WHERE scope = ?", .int(id)) { $0.int(0) })
-        let sealed = try sealedLogs(in: scope)
-        var heads: [(log: LogName, head: LogHead)] = []
-        try db.each(
+    func mark(_ name: String) throws -> [UInt8]? { try Meta.get(db, "mark/" + name) }
+
+    func lastNotice(through position: FeedPosition, limit: Int) throws -> FeedPosition? {
+        try db.first(
             """
-            SELECT log.author, node, life, frontier, header, signature, head, log.sum FROM log
-            JOIN author ON author.id = log.author WHERE log.scope = ?
-            ORDER BY log.author DESC
-            """, list: [.int(id)]
-        ) { row in
-            guard let node: NodeID = row.fixed(1) else { return true }
-            let author = Author(node: node, life: Life(row.bits(2)))
-            let log = LogName(scope: scope, author: author)
-            let key = LogKey(scope: id, author: row.int(0))
-            guard Sums.isLog(key, row, from: 3) else {
-                found(.head(log))
-                return true
-            }
-            let isSpent =
-                try sealed[author] ?? 0 >= max(row.sequence(3), 1)
-                && !SQLiteLogs.hasLiveRecords(key, db)
-            if isSpent || author.life.isSeal { return true }
-            let shown =
-                withEvidence.contains(row.int(0))
-                ? LogHead.Shown(try evidence(of: log).map(\.header), in: mesh) : nil
-            let head = LogHead(
-                frontier: row.sequence(3), id: row.fixed(6) ?? .zero, inherits: [], shown: shown,
-                firstHole: firstHoles[row.int(0)])
-            heads.append((log, head))
-            return heads.count < limit
-        }
-        return heads
+            SELECT max(arrival) FROM
+            (SELECT arrival FROM notice WHERE arrival <= ? ORDER BY arrival LIMIT ?)
+            """, .sequence(position.column), .int(Int64(limit))
+        ) { $0.isNull(0) ? nil : FeedPosition(column: $0.sequence(0)) }.flatMap(\.self)
     }
 
     func firstTold(
@@ -226,19 +141,6 @@ extension SQLiteSnapshot {
             else { return nil }
             return LogName(scope: scope, author: author)
         }
-    }
-
-    func evidence(of log: LogName) throws -> [(header: CommitHeader, signature: Signature)] {
-        guard let key = try caches.key(db, log) else { return [] }
-        return try db.rows(
-            "SELECT header, signature FROM evidence WHERE scope = ? AND author = ? ORDER BY first",
-            .int(key.scope), .int(key.author)
-        ) { row -> (header: CommitHeader, signature: Signature)? in
-            guard let header = try? CommitHeader(decoding: row.bytes(0)), header.log == log,
-                let signature = Signature(row.bytes(1)), header.isSigned(signature, in: mesh)
-            else { return nil }
-            return (header, signature)
-        }.compactMap(\.self)
     }
 
     func nodesWithLosers() throws -> [NodeID] {

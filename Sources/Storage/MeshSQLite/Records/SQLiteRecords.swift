@@ -188,7 +188,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             let snapshot = SQLiteSnapshot(db, caches: changes.caches, trust: trust, seal: seal)
             var facts = try SQLiteFacts(snapshot, answers: changes.answers, rows: changes.verified)
                 .facts(needs)
-            if let missed = snapshot.missed { try StructureCheck.checkAbsent(missed, db) }
+            if let missed = snapshot.verifier.missed { try StructureCheck.checkAbsent(missed, db) }
             facts.undoUsage = changes.counters.undo
             damage.formUnion(facts.damage)
             switch transaction.resume(facts) {

@@ -22,7 +22,7 @@ final class VerifiedRows {
 
     private static let byteCountMax: Int = 4 << 20
     private static let select: String = """
-        SELECT \(SQLiteSnapshot.recordColumns) FROM record
+        SELECT \(RowVerifier.recordColumns) FROM record
         WHERE scope = ? AND key = ? AND gone IS NULL
         """
 
@@ -36,7 +36,7 @@ final class VerifiedRows {
         try snapshot.db.each(Self.select, list: [.int(scope), .text(name.key.utf8)]) { row in
             if let known = version(in: row) {
                 versions.append(known)
-            } else if let version = try snapshot.record(row)?.held {
+            } else if let version = try snapshot.verifier.record(row)?.held {
                 // A register's value is read once, by the write that supersedes it.
                 if version.merge != .register, snapshot.damage.isEmpty { add(version, of: row) }
                 versions.append(version)
@@ -60,7 +60,7 @@ final class VerifiedRows {
 
     private func version(in row: SQLRow) -> HeldVersion? {
         guard let entry = entries[row.sequence(0)], entry.sum == row.bits(12),
-            SQLiteSnapshot.place(row, id: row.fixed(5) ?? .zero).sum == entry.sum, row.isText(4),
+            RowVerifier.place(row, id: row.fixed(5) ?? .zero).sum == entry.sum, row.isText(4),
             Self.areEqual(row.buffer(4), entry.version.record.key.utf8),
             Self.areEqual(row.buffer(6), entry.stored)
         else { return nil }

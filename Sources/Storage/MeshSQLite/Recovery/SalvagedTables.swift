@@ -38,7 +38,8 @@ struct SalvagedTables {
         for (_, log) in try logs() {
             let frontier = try snapshot.end(of: log)?.frontier
             if frontier == nil { hadHeads = false }
-            guard let commit = try snapshot.lastCommit(of: log), commit.header.last > frontier ?? 0
+            guard let commit = try snapshot.verifier.lastCommit(of: log),
+                commit.header.last > frontier ?? 0
             else { continue }
             let head = LogHead(
                 frontier: commit.header.last, id: commit.header.id(in: snapshot.mesh), inherits: [])
@@ -83,11 +84,11 @@ struct SalvagedTables {
             }
             try db.each(
                 """
-                SELECT \(SQLiteSnapshot.commitColumns) FROM batch WHERE scope = ? AND author = ?
+                SELECT \(RowVerifier.commitColumns) FROM batch WHERE scope = ? AND author = ?
                 ORDER BY first
                 """, list: [.int(key.scope), .int(key.author)]
             ) { row in
-                guard let commit = snapshot.commit(row, of: log, key) else { return true }
+                guard let commit = snapshot.verifier.commit(row, of: log, key) else { return true }
                 // Bounded: sequence numbers start at 1.
                 try markUnproven(through: commit.header.first - 1)
                 covered = commit.header.last

@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshSQL
+
+/// Reads the heads of the logs in one snapshot, with their holes and their evidence of forks.
+final class LogHeadReader {
+    private let db: Database
+    private let caches: SQLiteCaches
+    private let verifier: RowVerifier
+    private let mesh: MeshID
+    /// The last result of `sealedLogs`, by scope. Callers tend to ask for it beside the heads.
+    private var sealedEnds: [Int64: [Author: UInt64]] = [:]
+
+    init(_ db: Database, caches: SQLiteCaches, verifier: RowVerifier, mesh: MeshID) {
+        self.db = db
+        self.caches = caches
+        self.verifier = verifier
+        self.mesh = mesh
+    }
+
+    func head(of log: LogName) throws -> LogHead {
+        guard let key = try caches.key(db, log), let row = try verifier.logRow(key, log) else {
+            return .none
+        }
+        return LogHead(
+            frontier: row.frontier, id: row.head, inherits: [],
+            shown: LogHead.Shown(try evidence(of: log).map(\.header), in: mesh),
+            firstHole: try firstHole(key))
+    }
+
+    func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)] {
+        guard let id = try caches.scopeID(db, scope) else { return [] }
+        let holes = try db.rows(
+            "SELECT author, min(sequence) FROM damage WHERE scope = ? GROUP BY author", .int(id)
+        ) { ($0.int(0), max($0.sequence(1), 1)) }
+        let firstHoles = Dictionary(holes, uniquingKeysWith: min)
+        let withEvidence = Set(
+            try db.rows("SELECT author FROM evidence WHERE scope = ?", .int(id)) { $0.int(0) })
+        let sealed = try sealedLogs(in: scope)
+        var heads: [(log: LogName, head: LogHead)] = []
+        try db.each(
+            """
+            SELECT log.author, node, life, frontier, header, signature, head, log.sum FROM log
+            JOIN author ON author.id = log.author WHERE log.scope = ?
+            ORDER BY log.author DESC
+            """, list: [.int(id)]
+        ) { row in
+            guard let node: NodeID = row.fixed(1) else { return true }
+            let author = Author(node: node, life: Life(row.bits(2)))
+            let log = LogName(scope: scope, author: author)
+            let key = LogKey(scope: id, author: row.int(0))
+            guard Sums.isLog(key, row, from: 3) else {
+                verifier.found(.head(log))
+                return true
+            }
+            let isSpent =
+                try sealed[author] ?? 0 >= max(row.sequence(3), 1)
+                && !SQLiteLogs.hasLiveRecords(key, db)
+            if isSpent || author.life.isSeal { return true }
+            let shown =
+                withEvidence.contains(row.int(0))
+                ? LogHead.Shown(try evidence(of: log).map(\.header), in: mesh) : nil
+            let head = LogHead(
+                frontier: row.sequence(3), id: row.fixed(6) ?? .zero, inherits: [], shown: shown,
+                firstHole: firstHoles[row.int(0)])
+            heads.append((log, head))
+            return heads.count < limit
+        }
+        return heads
+    }
+
+    func firstHole(_ log: LogKey) throws -> UInt64? {
+        try db.first(
+            "SELECT sequence FROM damage WHERE scope = ? AND author = ? ORDER BY sequence LIMIT 1",
+            .int(log.scope), .int(log.author)
+        ) { max($0.sequence(0), 1) }
+    }
+
+    func evidence(of log: LogName) throws -> [(header: CommitHeader, signature: Signature)] {
+        guard let key = try caches.key(db, log) else { return [] }
+        return try db.rows(
+            "SELECT header, signature FROM evidence WHERE scope = ? AND author = ? ORDER BY first",
+            .int(key.scope), .int(key.author)
+        ) { row -> (header: CommitHeader, signature: Signature)? in
+            guard let header = try? CommitHeader(decoding: row.bytes(0)), header.log == log,
+                let signature = Signature(row.bytes(1)), header.isSigned(signature, in: mesh)
+            else { return nil }
+            return (header, signature)
+        }.compactMap(\.self)
+    }
+
+    func sealedLogs(in scope: Scope) throws -> [Author: UInt64] {
+        guard let id = try caches.scopeID(db, scope) else { return [:] }
+        if let known = sealedEnds[id] { return known }
+        let ends = try SQLiteLogs.seals(in: id, db).flatMap(\.inheritedEnds)
+        let sealed = Dictionary(ends.map { ($0.author, $0.sequence) }, uniquingKeysWith: max)
+        sealedEnds = [id: sealed]
+        return sealed
+    }
+}

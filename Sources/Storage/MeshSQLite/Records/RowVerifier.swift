@@ -1,0 +1,312 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshSQL
+internal import MeshStore
+internal import MeshTrust
+
+/// Decodes the record, commit and log rows of one snapshot, and collects those that are corrupt.
+final class RowVerifier {
+    private(set) var damage: Set<Damage> = []
+    /// The first record that a commit lists but the index does not find, apart from known holes.
+    private(set) var missed: (log: LogKey, sequence: UInt64)?
+    private let db: Database
+    private let caches: SQLiteCaches
+    private let trust: TrustDirectory
+    private let seal: RowSeal
+    private let mesh: MeshID
+
+    init(_ db: Database, caches: SQLiteCaches, trust: TrustDirectory, seal: RowSeal) {
+        self.db = db
+        self.caches = caches
+        self.trust = trust
+        self.seal = seal
+        mesh = trust.root.meshID
+    }
+
+    func found(_ one: Damage) { damage.insert(one) }
+
+    // MARK: Records
+
+    /// The columns that `record(_:)` reads, in its order.
+    static let recordColumns =
+        "arrival, scope, author, sequence, key, id, bytes, merge, gone, undo, by_author, by_sequence, sum"
+
+    /// A record row that has passed verification.
+    struct RecordRow {
+        let arrival: UInt64
+        let log: LogName
+        let held: HeldVersion
+        let bytes: [UInt8]
+        /// The position at which it was superseded.
+        let gone: UInt64?
+
+        var isLive: Bool { gone == nil }
+    }
+
+    /// Verifies a row: its checksum, its hash and its key. A corrupt row is added to `damage`.
+    ///
+    /// If only the checksum or the stored hash is corrupt, the record is still returned. A client
+    /// that saw no value and then wrote the key would otherwise replace it on every server.
+    func record(_ row: SQLRow) throws -> RecordRow? {
+        let arrival = row.sequence(0)
+        let bytes = seal.opened(row.bytes(6))
+        let hash = Record.id(of: bytes, in: mesh)
+        let place = Self.place(row, id: row.fixed(5) ?? .zero)
+        let isWhole = place.sum == row.bits(12)
+        let isNamed = isWhole || Self.place(row, id: hash).sum == row.bits(12)
+        guard try isNamed || isProven(hash, place),
+            let scope = try caches.scope(db, place.log.scope),
+            let author = try caches.author(db, place.log.author),
+            let merge = try isNamed ? MergeKind(rawValue: place.merge) : signedMerge(at: place)
+        else {
+            found(.row(arrival))
+            return nil
+        }
+        let log = LogName(scope: scope, author: author)
+        if !isWhole { found(.record(log, place.sequence)) }
+        guard !isWhole || hash == place.id, let record = try? Record(decoding: bytes),
+            row.isText(4), row.bytes(4) == record.key.utf8
+        else {
+            found(.record(log, place.sequence))
+            return nil
+        }
+        let dot = Dot(author: author, sequence: place.sequence)
+        return RecordRow(
+            arrival: arrival, log: log,
+            held: HeldVersion(dot: dot, id: hash, record: record, merge: merge), bytes: bytes,
+            gone: place.gone?.0)
+    }
+
+    /// Rows of a query that begins with `recordColumns`.
+    func records(_ rest: String, _ values: SQLValue...) throws -> [RecordRow] {
+        var all: [RecordRow] = []
+        try db.each("SELECT \(Self.recordColumns) FROM record \(rest)", list: values) { row in
+            if let one = try record(row) { all.append(one) }
+            return true
+        }
+        return all
+    }
+
+    /// The records of a log in a range, ascending.
+    func records(of log: LogName, in range: ClosedRange<UInt64>) throws -> [RecordRow] {
+        guard let key = try caches.key(db, log) else { return [] }
+        // A corrupt index may lead to rows outside the range.
+        return try records(
+            "WHERE scope = ? AND author = ? AND sequence BETWEEN ? AND ? ORDER BY sequence",
+            .int(key.scope), .int(key.author), .sequence(range.lowerBound),
+            .sequence(range.upperBound)
+        ).filter { $0.log == log && range.contains($0.held.dot.sequence) }
+    }
+
+    /// The columns that a row's checksum covers, with `id` as the record's hash.
+    static func place(_ row: SQLRow, id: Digest) -> RecordPlace {
+        let log = LogKey(scope: row.int(1), author: row.int(2))
+        var place = RecordPlace(
+            log: log, sequence: row.sequence(3), id: id,
+            merge: UInt8(truncatingIfNeeded: row.int(7)), gone: nil)
+        if !row.isNull(8) {
+            place.gone = (
+                row.sequence(8), UndoShare(number: row.int(9)),
+                LogKey(scope: log.scope, author: row.int(10)), row.sequence(11)
+            )
+        }
+        return place
+    }
+
+    /// Whether the commit's Merkle root confirms a record whose row has a wrong checksum.
+    private func isProven(_ hash: Digest, _ place: RecordPlace) throws -> Bool {
+        guard let scope = try caches.scope(db, place.log.scope),
+            let author = try caches.author(db, place.log.author),
+            (1...Dot.sequenceMax).contains(place.sequence)
+        else { return false }
+        let log = LogName(scope: scope, author: author)
+        let range = place.sequence...place.sequence
+        guard let commit = try commits(of: log, place.log, overlapping: range).first else {
+            return false
+        }
+        let (first, rows) = (commit.header.first, try withRows(commit, place.log).rows)
+        let ids = commit.proof.presentOffsets.compactMap { rows[first + UInt64($0)]?.id }
+        return rows[place.sequence]?.id == hash && ids.count == commit.proof.presentCount
+            && commit.proof.root(present: ids) == commit.header.root
+    }
+
+    /// The merge kind of a corrupt row, by the policy that its commit names.
+    ///
+    /// A record's hash does not cover that column. The row's own value is used only if the commit
+    /// or the policy cannot be read either.
+    func signedMerge(at place: RecordPlace) throws -> MergeKind? {
+        let stored = MergeKind(rawValue: place.merge)
+        guard let scope = try caches.scope(db, place.log.scope),
+            let author = try caches.author(db, place.log.author)
+        else { return stored }
+        guard let name = BuiltIn.policyKey(of: scope.namespace) else {
+            return BuiltIn.policy(of: scope.namespace)?.merge
+        }
+        let log = LogName(scope: scope, author: author)
+        let named = try commit(of: log, holding: place.sequence)?.header.policy
+        guard let policies = try caches.scopeID(db, name.scope) else { return stored }
+        // The SQL differs from that of `versions(of:)`, whose prepared statement may be running.
+        let documents = try records(
+            "WHERE gone IS NULL AND key = ? AND scope = ?", .text(name.key.utf8), .int(policies)
+        ).map(\.held.record.body)
+        return PolicyDocument.ordered(documents, root: trust.root).map(\.policy)
+            .first { $0.id(for: scope.namespace, in: mesh) == named }?.merge ?? stored
+    }
+
+    // MARK: Commits
+
+    /// The columns that `commit(_:_:)` reads.
+    static let commitColumns = "first, last, header, signature, proof, parity, sum"
+
+    /// Verifies a commit's row. A corrupt row is added to `damage`.
+    func commit(_ row: SQLRow, of log: LogName, _ key: LogKey) -> HeldCommit? {
+        let (first, last) = (row.sequence(0), row.sequence(1))
+        let (header, signature, proof) = (row.bytes(2), row.bytes(3), row.bytes(4))
+        let parity = row.bytes(5)
+        var reader = WireReader(proof)
+        guard
+            Sums.batch(
+                key, first, last: last, header: header, signature: signature, proof: proof,
+                parity: parity) == row.bits(6),
+            let decoded = try? CommitHeader(decoding: header), decoded.log == log,
+            decoded.first == first, decoded.last == last, let signature = Signature(signature),
+            let proof = try? CommitProof(from: &reader, count: decoded.count),
+            let parity = LeafParity(stored: parity, count: decoded.count)
+        else {
+            found(.commit(log, first...max(first, min(last, first &+ 1023))))
+            return nil
+        }
+        return HeldCommit(
+            header: decoded, signature: signature, proof: proof, parity: parity, rows: [:])
+    }
+
+    func commit(of log: LogName, holding sequence: UInt64) throws -> HeldCommit? {
+        guard let key = try caches.key(db, log) else { return nil }
+        return try commits(of: log, key, overlapping: sequence...sequence).first
+    }
+
+    /// The commits that overlap a range of one log, ascending.
+    func commits(
+        of log: LogName, _ key: LogKey, overlapping range: ClosedRange<UInt64>
+    ) throws -> [HeldCommit] {
+        // A commit has at most 1,024 records, so nothing that begins earlier can reach the range.
+        let earliest = range.lowerBound - min(range.lowerBound, UInt64(CommitHeader.recordsMax))
+        var all: [HeldCommit] = []
+        try db.each(
+            """
+            SELECT \(Self.commitColumns) FROM batch WHERE scope = ? AND author = ?
+            AND first BETWEEN ? AND ? ORDER BY first DESC
+            """,
+            list: [
+                .int(key.scope), .int(key.author), .sequence(earliest), .sequence(range.upperBound),
+            ]
+        ) { row in
+            // Commits of one log do not overlap, so the scan stops at the first that ends before
+            // the range. A corrupt row does not show where its commit ends.
+            guard let one = commit(row, of: log, key) else { return true }
+            guard one.header.last >= range.lowerBound else { return false }
+            if one.header.range.overlaps(range) { all.append(one) }
+            return true
+        }
+        return all.reversed()
+    }
+
+    /// Adds the stored records to a commit, and notes for each whether it is intact.
+    func withRows(_ commit: HeldCommit, _ key: LogKey) throws -> HeldCommit {
+        var rows: [UInt64: HeldCommit.Row] = [:]
+        try db.each(
+            """
+            SELECT \(Self.recordColumns) FROM record WHERE scope = ? AND author = ?
+            AND sequence BETWEEN ? AND ?
+            """,
+            list: [
+                .int(key.scope), .int(key.author), .sequence(commit.header.first),
+                .sequence(commit.header.last),
+            ]
+        ) { row in
+            let hash = Record.id(of: seal.opened(row.bytes(6)), in: mesh)
+            let place = Self.place(row, id: row.fixed(5) ?? .zero)
+            guard commit.header.range.contains(place.sequence) else { return true }
+            let isNamed = place.sum == row.bits(12)
+            rows[place.sequence] = HeldCommit.Row(
+                id: isNamed ? place.id : hash, isLive: place.gone == nil, isNamed: isNamed,
+                isWhole: !isNamed || hash == place.id)
+            return true
+        }
+        for offset in commit.proof.presentOffsets where missed == nil {
+            let sequence = commit.header.sequence(at: offset)
+            if rows[sequence] == nil, try !isHole(key, sequence) { missed = (key, sequence) }
+        }
+        return HeldCommit(
+            header: commit.header, signature: commit.signature, proof: commit.proof,
+            parity: commit.parity, rows: rows)
+    }
+
+    private func isHole(_ log: LogKey, _ sequence: UInt64) throws -> Bool {
+        try db.first(
+            "SELECT 1 FROM damage WHERE scope = ? AND author = ? AND sequence = ?",
+            .int(log.scope), .int(log.author), .sequence(sequence)
+        ) { _ in true } != nil
+    }
+
+    /// The last intact commit of a log.
+    func lastCommit(of log: LogName) throws -> HeldCommit? {
+        guard let key = try caches.key(db, log) else { return nil }
+        var found: HeldCommit?
+        try db.each(
+            """
+            SELECT \(Self.commitColumns) FROM batch WHERE scope = ? AND author = ?
+            ORDER BY first DESC
+            """, list: [.int(key.scope), .int(key.author)]
+        ) { row in
+            found = commit(row, of: log, key)
+            return found == nil
+        }
+        return found
+    }
+
+    /// The next commit of a log before or after a sequence number, if it is intact.
+    func nearest(to place: UInt64, of log: LogName, isBefore: Bool) throws -> CommitHeader? {
+        guard let key = try caches.key(db, log) else { return nil }
+        return try db.first(
+            """
+            SELECT \(Self.commitColumns) FROM batch WHERE scope = ? AND author = ?
+            AND first \(isBefore ? "<" : ">") ? ORDER BY first \(isBefore ? "DESC" : "") LIMIT 1
+            """, .int(key.scope), .int(key.author), .sequence(place)
+        ) { commit($0, of: log, key)?.header }?.flatMap(\.self)
+    }
+
+    // MARK: Logs
+
+    struct LogRow {
+        let frontier: UInt64
+        let header: CommitHeader
+        let signature: Signature
+        let head: Digest
+    }
+
+    func logRow(_ key: LogKey, _ log: LogName) throws -> LogRow? {
+        let row = try db.first(
+            """
+            SELECT frontier, header, signature, head, sum FROM log WHERE scope = ? AND author = ?
+            """, .int(key.scope), .int(key.author)
+        ) { row in
+            let (frontier, head) = (row.sequence(0), row.fixed(3) ?? Digest.zero)
+            let (header, signature) = (row.bytes(1), row.bytes(2))
+            guard
+                Sums.log(key, frontier, header: header, signature: signature, head: head)
+                    == row.bits(4),
+                let decoded = try? CommitHeader(decoding: header),
+                let signature = Signature(signature)
+            else { return nil as LogRow? }
+            return LogRow(frontier: frontier, header: decoded, signature: signature, head: head)
+        }
+        if case .some(.none) = row { found(.head(log)) }
+        return row.flatMap(\.self)
+    }
+
+}
