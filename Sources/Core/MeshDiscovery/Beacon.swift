@@ -3,31 +3,27 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// The datagram by which nodes on a segment find each other. Layout: the article `BeaconFormat`.
+/// The multicast datagram by which the nodes of a network segment discover each other.
 ///
-/// Authenticated with a key of the mesh, never answered by UDP: it permits one rate-limited dial to
-/// the address the packet came from.
+/// It is authenticated with a key derived from the mesh secret. A receiver never replies by UDP: it
+/// only makes a rate-limited dial to the source address. `BeaconFormat` specifies the layout.
 package struct Beacon: Hashable, Sendable {
-    /// The first four bytes.
     package static let magic: [UInt8] = Array("MSHB".utf8)
-    /// This program's version of the layout.
+    /// The version of the layout.
     package static let version: UInt8 = 1
-    /// Longest beacon, in bytes; anything longer is dropped unread.
+    /// Longer datagrams are dropped without being parsed.
     package static let byteCountMax = 256
     private static let tagByteCount = 16
 
-    /// Epoch of the mesh secret under which it is authenticated.
+    /// The version of the mesh secret that authenticates the beacon.
     package let epoch: UInt32
-    /// Who sends it.
     package let node: NodeID
-    /// The sender's incarnation.
     package let incarnation: Incarnation
-    /// The TCP port it listens on.
+    /// The TCP port on which the sender listens.
     package let port: UInt16
     /// Counts the sender's beacons since its start.
     package let counter: UInt64
 
-    /// Fills in a beacon.
     package init(
         epoch: UInt32, node: NodeID, incarnation: Incarnation, port: UInt16, counter: UInt64
     ) {
@@ -38,7 +34,7 @@ package struct Beacon: Hashable, Sendable {
         self.counter = counter
     }
 
-    /// The datagram: fields, then sixteen bytes of a keyed BLAKE2b over mesh and fields.
+    /// Encodes the fields, followed by a 16-byte keyed BLAKE2b of the mesh ID and the fields.
     package func encoded(mesh: MeshID, key: Bytes32) -> [UInt8] {
         var writer = WireWriter(reserving: 96)
         writer.append(Self.magic)
@@ -62,7 +58,7 @@ package struct Beacon: Hashable, Sendable {
 
     /// Decodes and authenticates a datagram.
     ///
-    /// - Parameter key: the key of an epoch; nil for one that is not known.
+    /// - Parameter key: returns the key of an epoch, or nil if the epoch is unknown.
     package init(
         decoding datagram: [UInt8], mesh: MeshID, key: (_ epoch: UInt32) -> Bytes32?
     ) throws(BeaconRefusal) {
@@ -86,25 +82,23 @@ package struct Beacon: Hashable, Sendable {
     }
 }
 
-/// Why a datagram was dropped; each is a counter, none is answered.
+/// Why a datagram was dropped. Each reason has a counter, and the sender is not notified.
 package enum BeaconRefusal: String, Error, CaseIterable, Sendable {
-    /// More than `Beacon.byteCountMax` bytes.
     case tooLong = "too_long"
-    /// Another mesh's, or not a beacon at all.
+    /// It belongs to another mesh, or is not a beacon.
     case foreign
-    /// A version of the layout that is not known here.
     case unknownVersion = "unknown_version"
-    /// Cut off, too long by a field, or port 0.
+    /// It is truncated, has trailing bytes, or names port 0.
     case malformed
-    /// An epoch of the mesh's secret that is not known here: that server dials, once it hears this
-    /// one.
+    /// This node lacks that version of the mesh secret. The sender will dial when it receives this
+    /// node's beacon.
     case unknownEpoch = "unknown_epoch"
-    /// The tag is wrong: another secret, or changed bytes.
+    /// The authentication tag is wrong: the secret differs, or the bytes were modified.
     case notAuthentic = "not_authentic"
-    /// This node's own, looped back.
+    /// It is this node's own beacon, looped back.
     case own
-    /// A source that no dial may go to: multicast, broadcast, or not on a local segment.
+    /// Its source must not be dialled: it is multicast, broadcast, or not on a local segment.
     case badSource = "bad_source"
-    /// More beacons than the budget of a second.
+    /// The rate limit for received beacons was exceeded.
     case overBudget = "over_budget"
 }

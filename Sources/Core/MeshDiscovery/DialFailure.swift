@@ -1,34 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Why a dial led to no link.
+/// Why an outgoing connection did not become a link.
 package struct DialFailure: Hashable, Sendable {
-    /// Kinds of causes, each with a remedy of its own.
+    /// The categories of failure. Each needs a different remedy.
     package enum Cause: String, Sendable {
-        /// Nothing accepted the connection, or it broke off.
+        /// The connection was not accepted, or was interrupted.
         case unreachable
-        /// The name did not resolve.
         case dnsFailed = "dns_failed"
         /// A web server answered, such as a captive portal.
         case webServer = "web_server"
-        /// This node itself answered.
+        /// The address leads to this node itself.
         case ownAddress = "own_address"
-        /// Who answered has another mesh secret, or speaks something else.
+        /// The remote end has a different mesh secret, or uses another protocol.
         case wrongMesh = "wrong_mesh"
-        /// Who answered speaks no protocol version of this program's.
+        /// The remote end supports none of this node's protocol versions.
         case noCommonVersion = "no_common_version"
-        /// The certificate that was shown is not one of this mesh.
+        /// The remote end's certificate is not valid in this mesh.
         case certificateRefused = "certificate_refused"
 
-        /// Whether the dial failed on the way, so that it shows nothing about the server.
+        /// Whether the network path failed, so that nothing is known about the server.
         package var isOfPath: Bool { [.unreachable, .dnsFailed, .webServer].contains(self) }
     }
 
-    /// The kind.
     package let cause: Cause
-    /// What happened, for a person.
+    /// A human-readable explanation.
     package let reason: String
 
-    /// Describes a failure.
     package init(_ cause: Cause, _ reason: String) {
         self.cause = cause
         self.reason = reason

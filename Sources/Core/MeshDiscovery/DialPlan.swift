@@ -2,66 +2,64 @@
 
 package import MeshCore
 
-/// Whom to dial and when: every rung of the ladder at once, with capped, jittered back-off.
+/// Decides which addresses to dial and when, with capped and jittered backoff.
 ///
-/// A seed is tried for ever, and so is an address that worked before; a seed the more often, the
-/// shorter it has been silent. One that a peer told of a
-/// node, and at which nobody ever answered, is tried ever more seldom: what a peer says may be a
-/// lie, and the host there another's. An address that a beacon told is tried while beacons come
-/// from it. All but seeds share a budget of dials.
+/// All discovery sources are used concurrently, each with its own retry policy:
+/// - A seed is retried indefinitely, at an interval proportional to the length of its outage.
+/// - An address that has worked before is retried indefinitely, with exponential backoff.
+/// - An address that a peer advertised and that has never worked backs off much further, because
+///   the peer may be lying and the host may belong to a third party.
+/// - An address learnt from a beacon is retried for as long as beacons arrive from it.
+///
+/// All addresses except seeds share one rate limit. The caller dials what `takeDue` returns and
+/// reports each result; until then, that address is not due again.
 package struct DialPlan: Sendable {
-    /// How patient to be.
     package struct Tuning: Sendable {
-        /// The pause after a first failure; it doubles with each further one.
+        /// The delay after the first failure. It doubles with each further failure.
         package var firstPause = Duration.seconds(1)
-        /// The longest pause.
         package var longestPause = Duration.seconds(30)
-        /// The part of an outage that a seed is left alone after a further dial in vain, a quarter
-        /// more or less: a line that was down for a minute is dialled within some two seconds.
+        /// A seed's backoff is the length of its outage divided by this, with 25 % jitter. After a
+        /// minute's outage, the next dial thus follows within about two seconds.
         package var seedPause = 32
         /// With jitter and a lost dial, a seed that returns must still be reached within 30 s.
         package var longestSeedPause: Duration = .seconds(15)
-        /// The longest pause of an address that a peer told, and that never worked.
+        /// The backoff limit for an advertised address that has never worked.
         package var longestToldPause = Duration.seconds(600)
-        /// Most addresses of one node that peers tell.
+        /// The maximum number of advertised addresses per node.
         package var toldMax = 4
-        /// Dials a second, in the long run, of addresses that are no seeds.
+        /// The sustained rate limit for addresses other than seeds.
         package var dialsPerSecond: Int64 = 4
-        /// Such dials at once after a quiet while.
+        /// The burst size of that rate limit.
         package var dialsAtOnce: Int64 = 64
-        /// The least time between two dials of one address that a beacon told.
+        /// The minimum time between two dials of an address learnt from a beacon.
         package var beaconPause = Duration.seconds(5)
-        /// The least time between two dials of a seed at whose address an unwanted node was met.
+        /// The minimum time between two dials of a seed that led to an unwanted node.
         package var unwantedPause = Duration.seconds(600)
-        /// How long the node with the higher identity waits for the other to dial.
+        /// How long the node with the higher ID waits for the other to dial first.
         package var yield = Duration.seconds(1)
-        /// Most addresses that are known at once; the oldest heard goes first.
+        /// The maximum number of addresses. The least recently seen one is evicted first.
         package var targetsMax = 1024
 
-        /// The defaults.
         package init() {}
     }
 
-    /// How an address came to be known.
+    /// How an address was learnt. `remembered` is from an earlier link, and `told` means advertised
+    /// by a peer.
     package enum Rung: String, Sendable {
         case seed, beacon, remembered, told
     }
 
-    /// One address.
+    /// The dialling state of one address.
     package struct Target: Sendable {
-        /// `host:port`.
         package let address: Address
-        /// How it came to be known.
         package var rung: Rung
-        /// Who was last met there.
+        /// The node last known to be at the address.
         package var node: NodeID?
-        /// Dials that failed in a row.
+        /// The number of consecutive failed dials.
         package var failures = 0
-        /// When the first of them did.
+        /// When the first of those dials failed.
         var failingSince: Instant?
-        /// How often it was dialled.
         package var dials = 0
-        /// Why the last dial failed.
         package var lastFailure: DialFailure?
         /// Recent dials that only reached a server which was already linked.
         var repeats: Int = 0
@@ -70,23 +68,23 @@ package struct DialPlan: Sendable {
         var lastHeard: Instant
         var incarnation: Incarnation?
         var isDialling = false
-        /// Whoever is there is to be reached, wanted as a peer or not.
+        /// Whether to dial even if the node is not wanted as a peer.
         var isForced = false
         /// Whether a dial has ever led to a link.
         var hasWorked = false
-        /// Whether this node itself answers there.
+        /// Whether the address leads to this node itself.
         package var isSelf = false
     }
 
-    /// What is thought of a node whose address is due.
+    /// The caller's decision on whether to dial a node whose address is due.
     package enum Verdict: Sendable {
-        /// It is to be dialled.
         case wanted
-        /// Not now, but perhaps in a moment.
+        /// The address is skipped but stays due.
         case notNow
-        /// It may be looked at again after a while.
+        /// The address becomes due again after a short delay.
         case later
-        /// It is not wanted; but at a seed's address another may answer one day.
+        /// The address is forgotten. A seed is instead retried rarely, because another node may
+        /// take it over.
         case never
     }
 
@@ -94,10 +92,10 @@ package struct DialPlan: Sendable {
     private let tuning: Tuning
     private var targets: [Address: Target] = [:]
     private var entropy: SeededGenerator
-    /// When the budget of dials is full again; it is spent while that is far ahead.
+    /// When the rate limit's token bucket will be full again. Each dial moves this forward.
     private var budgetFull: Instant
 
-    /// Begins with the configured seeds, which are due at once.
+    /// Creates a plan whose seeds are due immediately.
     package init(
         own: NodeID, seeds: [Address], tuning: Tuning, entropy: SeededGenerator, now: Instant
     ) {
@@ -133,20 +131,19 @@ package struct DialPlan: Sendable {
         }
     }
 
-    /// All addresses, for operators.
+    /// All addresses in order, for status reports.
     package var known: [Target] { targets.values.sorted { $0.address < $1.address } }
 
-    /// Whether an address is a seed, or was heard of before.
     package func knows(_ address: Address) -> Bool { targets[address] != nil }
 
-    /// A beacon of another node was heard from an address on a local segment.
+    /// Records another node's beacon from an address on a local segment.
     package mutating func hear(
         _ node: NodeID, _ incarnation: Incarnation, at address: Address, now: Instant
     ) {
         if var target = targets[address] {
             target.lastHeard = now
             target.isSelf = false
-            // Another node has taken the address over, or the one there came up again.
+            // Another node has taken over the address, or the node has restarted.
             if target.node != node || target.incarnation != incarnation {
                 target.node = node
                 target.incarnation = incarnation
@@ -163,7 +160,7 @@ package struct DialPlan: Sendable {
             lastHeard: now, incarnation: incarnation)
     }
 
-    /// A node was met at an address before, or a peer says that it may be met there.
+    /// Adds a remembered or advertised address of a node, unless it is already known.
     package mutating func tell(
         _ node: NodeID, at address: Address, rung: Rung, now: Instant
     ) {
@@ -177,7 +174,7 @@ package struct DialPlan: Sendable {
             lastHeard: now)
     }
 
-    /// A node says that it listens at a known address, which ends the back-off there.
+    /// Shortens the backoff of a known address, because a node has announced that it listens there.
     package mutating func announced(_ node: NodeID, at address: Address, now: Instant) {
         guard node != own, var target = targets[address], target.rung != .seed else { return }
         // DHCP may have given it the address of another server.
@@ -190,7 +187,7 @@ package struct DialPlan: Sendable {
         targets[address] = target
     }
 
-    /// A node is to be dialled now, wherever it was last.
+    /// Makes an address due immediately, even if the node is not wanted as a peer.
     package mutating func reach(_ node: NodeID, at address: Address, now: Instant) {
         tell(node, at: address, rung: .told, now: now)
         targets[address]?.node = node
@@ -199,7 +196,8 @@ package struct DialPlan: Sendable {
         targets[address]?.nextDial = now
     }
 
-    /// Of the addresses of a node that peers told, the oldest that has not worked goes for another.
+    /// Evicts a node's oldest advertised address if it is at the limit. Addresses that have never
+    /// worked go first.
     private mutating func makeRoom(for node: NodeID) {
         let told = targets.values.filter { $0.node == node && $0.rung == .told }
         guard told.count >= tuning.toldMax else { return }
@@ -217,17 +215,17 @@ package struct DialPlan: Sendable {
         if let oldest { targets[oldest.address] = nil }
     }
 
-    /// Whether any address is due, whoever is there.
+    /// A cheap check of whether `takeDue` could return anything.
     package func mayBeDue(now: Instant) -> Bool {
         targets.values.contains { $0.nextDial <= now && !$0.isDialling && !$0.isSelf }
     }
 
-    /// The addresses that are due, which are then taken to be dialled.
+    /// Returns the addresses to dial now, and marks them as being dialled.
     ///
     /// - Parameters:
-    ///   - most: no more than so many at once; the rest stays due.
+    ///   - limit: the maximum number to return. The rest stay due.
     ///   - bypassed: the servers whose seeds are dialled anyway, to reach another behind them.
-    ///   - verdict: what is thought of a node that was met at an address.
+    ///   - verdict: decides whether to dial the node last known at an address.
     package mutating func due(
         now: Instant, linked: Set<NodeID>, bypassing bypassed: Set<NodeID> = [],
         atMost most: Int = .max,
@@ -253,14 +251,14 @@ package struct DialPlan: Sendable {
             }
         }
         var due: [Address] = []
-        // Who has waited longest comes first, so that the budget passes nobody over.
+        // Forced dials go first, then the longest waiting, so the rate limit starves no address.
         let order = ready.compactMap { targets[$0] }.sorted { one, other in
             one.isForced == other.isForced
                 ? (one.nextDial, one.address) < (other.nextDial, other.address) : one.isForced
         }
         for target in order where due.count < most {
             let address = target.address
-            // A beacon that is not heard any more tells no address, unless that is to be found out.
+            // An address expires when its beacons stop, unless the dial is forced.
             if target.rung == .beacon, !target.isForced, now.since(target.lastHeard) > .seconds(60)
             {
                 targets[address] = nil
@@ -276,7 +274,7 @@ package struct DialPlan: Sendable {
         return due
     }
 
-    /// Takes one dial of the budget.
+    /// Takes one token from the bucket, or returns false if it is empty.
     private mutating func spend(_ now: Instant) -> Bool {
         let cost = Duration.nanoseconds(1_000_000_000 / tuning.dialsPerSecond)
         let next = max(budgetFull, now).advanced(by: cost)
@@ -285,18 +283,18 @@ package struct DialPlan: Sendable {
         return true
     }
 
-    /// This host's network has changed: what failed before is tried again soon.
+    /// Ends all backoff, because this host's network configuration has changed.
     package mutating func hurry(now: Instant) {
         for address in targets.keys.sorted() {
             guard let due = targets[address]?.nextDial else { continue }
             let soon = now.advanced(by: entropy.jittered(.milliseconds(200), by: 0.5))
             targets[address]?.nextDial = min(due, soon)
-            // Addresses may have been dealt out anew.
+            // Addresses may have been reassigned.
             targets[address]?.isSelf = false
         }
     }
 
-    /// A dial has met a node that gets no link: what failed there before still counts.
+    /// Records which node a dial reached when no link resulted. The backoff is not reset.
     package mutating func met(_ node: NodeID, at address: Address) {
         targets[address]?.node = node
     }
@@ -325,9 +323,9 @@ package struct DialPlan: Sendable {
         targets[address]?.nextDial = now.advanced(by: entropy.jittered(pause, by: 0.25))
     }
 
-    /// A dial failed, or its link closed before it stood.
+    /// Records that a dial failed, or that its connection closed before the link was established.
     ///
-    /// - Returns: the node that was to be reached there, if one was.
+    /// - Returns: the target node if the dial was forced.
     @discardableResult
     package mutating func failed(
         _ address: Address, _ failure: DialFailure, now: Instant
@@ -347,15 +345,15 @@ package struct DialPlan: Sendable {
         let mayRecover: Bool = failure.cause == .wrongMesh && (target.hasWorked || followsOutage)
         let isDown: Bool = failure.cause.isOfPath || mayRecover
         var pause = pause(of: target, failing: isDown ? now.since(since) : nil)
-        // A beacon can be replayed by anyone who heard it.
+        // Anyone who has received a beacon can replay it.
         if target.rung == .beacon { pause = max(pause, tuning.beaconPause * 1.34) }
         target.nextDial = now.advanced(by: entropy.jittered(pause, by: 0.25))
         targets[address] = target
         return reached
     }
 
-    /// - Parameter outage: for how long nobody has answered there; nil where somebody does, and
-    ///   refuses.
+    /// - Parameter outage: how long the address has been unreachable; nil if a server there
+    ///   responds but refuses the link.
     private func pause(of target: Target, failing outage: Duration?) -> Duration {
         if target.rung == .seed, let outage {
             return min(max(outage / tuning.seedPause, tuning.firstPause), tuning.longestSeedPause)

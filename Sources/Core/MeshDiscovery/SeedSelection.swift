@@ -9,7 +9,7 @@ package import MeshCore
 package struct SeedSelection: Equatable, Sendable {
     /// From the server's own settings. No change removes them.
     private let configured: Set<Address>
-    /// The last list that worked; at first, the ticket's.
+    /// The last list that worked. Initially it is the list in the server's enrolment ticket.
     package private(set) var proven: Set<Address>
     /// The fleet's latest list, until one of its addresses works.
     package private(set) var candidates: Set<Address> = []

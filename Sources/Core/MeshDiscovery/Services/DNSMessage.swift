@@ -2,9 +2,9 @@
 
 package import MeshCore
 
-/// A name of DNS, compared without regard to case (RFC 1035, §2.3.3).
+/// A DNS name, compared case-insensitively (RFC 1035, §2.3.3).
 package struct DNSName: Hashable, Sendable {
-    /// Its labels as they are written, the outermost last.
+    /// The labels in their original case, with the top-level domain last.
     package let labels: [String]
     private let folded: [String]
 
@@ -19,25 +19,22 @@ package struct DNSName: Hashable, Sendable {
         folded = labels.map { $0.lowercased() }
     }
 
-    /// Takes `_holdfast._tcp.local` apart.
+    /// Parses a name such as `_holdfast._tcp.local`.
     package init(dotted text: String) { self.init(text.split(separator: ".").map(String.init)) }
 
-    /// Equal if they name the same.
     package static func == (lhs: DNSName, rhs: DNSName) -> Bool { lhs.folded == rhs.folded }
 
-    /// Hashes what is compared.
     package func hash(into hasher: inout Hasher) { hasher.combine(folded) }
 }
 
-/// What a record says (RFC 1035, RFC 2782, RFC 3596).
+/// The data of a resource record (RFC 1035, RFC 2782, RFC 3596).
 package enum DNSData: Hashable, Sendable {
-    /// Another name, as that of a service of a type.
+    /// PTR: another name, such as an instance of a service type.
     case pointer(DNSName)
-    /// Where a service is.
+    /// SRV: the host and port of a service.
     case service(host: DNSName, port: UInt16)
-    /// What else there is to know of it: `key=value`.
+    /// TXT: `key=value` attributes of a service.
     case texts([String])
-    /// The address of a host.
     case address(IPAddress)
 
     fileprivate var type: DNSType {
@@ -60,64 +57,52 @@ package enum DNSData: Hashable, Sendable {
     }
 }
 
-/// The types of records that a responder knows.
+/// The supported record types: A, PTR, TXT, AAAA, SRV and the wildcard.
 package enum DNSType: UInt16, Sendable {
-    /// An address of IPv4.
     case v4 = 1
-    /// Another name.
     case pointer = 12
-    /// Texts.
     case texts = 16
-    /// An address of IPv6.
     case v6 = 28
-    /// Where a service is.
     case service = 33
-    /// All.
     case any = 255
 }
 
-/// A record that is told.
+/// A resource record that this server publishes.
 package struct DNSRecord: Hashable, Sendable {
-    /// Of which name.
     package let name: DNSName
-    /// What it says.
     package let data: DNSData
-    /// Seconds for which it may be believed.
+    /// The time to live, in seconds.
     package var seconds: UInt32
 
-    /// Whether it answers a question.
     func answers(_ question: DNSQuery.Question) -> Bool {
         question.name == name && (question.type == .any || question.type == data.type)
     }
 }
 
-/// A question to all who are on a segment (RFC 6762).
+/// A multicast DNS query (RFC 6762).
 package struct DNSQuery: Sendable {
-    /// Most questions, and known answers, that are read of one message.
+    /// At most this many questions, and as many known answers, are parsed from one message.
     static let countMax = 64
 
-    /// What is asked.
     package struct Question: Sendable {
         let name: DNSName
-        /// Nil for a type that nobody here has.
+        /// Nil for an unsupported type.
         let type: DNSType?
-        /// As it came, to say it back.
+        /// The encoded question, which a unicast response repeats.
         fileprivate let bytes: [UInt8]
     }
 
     let id: UInt16
     let questions: [Question]
-    /// Services that the asker knows already, with the seconds for which he believes it.
+    /// The PTR records that the querier has cached, with their remaining time to live.
     let known: [(name: DNSName, target: DNSName, seconds: UInt32)]
 
-    /// Whether a message may be a question: most that are heard are answers to others.
+    /// A cheap check of the QR bit, because most received messages are other hosts' responses.
     package static func isQuestion(_ bytes: [UInt8]) -> Bool {
         bytes.count > 12 && bytes[2] & 0x80 == 0
     }
 
-    /// Reads a message.
-    ///
-    /// - Returns: nil for what is no question, as the answers of others.
+    /// Returns nil if the message is malformed or is not a standard query.
     package init?(decoding bytes: [UInt8]) {
         var reader = DNSReader(bytes: bytes)
         guard let id = reader.u16(), let flags = reader.u16(), flags & 0xf800 == 0,
@@ -148,19 +133,19 @@ package struct DNSQuery: Sendable {
     }
 }
 
-/// An answer, or what is told without a question.
+/// Encodes responses and unsolicited announcements.
 package enum DNSAnswer {
-    /// Longest answer to one asker, in bytes.
+    /// The size limit of a unicast response.
     package static let byteCountMax = 512
 
-    /// Encodes an answer to all.
+    /// Encodes a multicast response.
     package static func encode(_ answers: [DNSRecord], more: [DNSRecord] = []) -> [UInt8] {
         encode(id: 0, questions: [], answers, more)
     }
 
-    /// Encodes an answer to one who asks as of an ordinary server (RFC 6762, §6.7).
+    /// Encodes a legacy unicast response (RFC 6762, §6.7).
     ///
-    /// What exceeds 512 bytes is left out: additional records first, and then answers, which sets
+    /// Records beyond 512 bytes are omitted: additional records first, and then answers, which sets
     /// the truncation bit (RFC 2181, §9).
     package static func encode(
         to query: DNSQuery, _ answers: [DNSRecord], more: [DNSRecord]
@@ -201,11 +186,11 @@ extension DNSName {
 }
 
 extension UInt16 {
-    /// In the order of networks.
+    /// The value in network byte order.
     fileprivate var bytes: [UInt8] { [UInt8(self >> 8), UInt8(truncatingIfNeeded: self)] }
 }
 
-/// Reads what anybody on the network may have sent: each step is checked, and names end.
+/// Parses untrusted input. Every read is bounds-checked, and name decompression always terminates.
 private struct DNSReader {
     /// A name has at most 127 labels, so it needs no more compression pointers.
     private static let jumpsMax = 127
@@ -229,7 +214,7 @@ private struct DNSReader {
         return true
     }
 
-    /// A name, of which a part may stand further up (RFC 1035, §4.1.4).
+    /// Reads a name, following compression pointers (RFC 1035, §4.1.4).
     mutating func name() -> DNSName? {
         var labels: [String] = []
         var (place, after, length, jumps) = (offset, nil as Int?, 0, 0)
@@ -243,7 +228,7 @@ private struct DNSReader {
                 guard place + 1 < bytes.count else { return nil }
                 let target = (count & 0x3f) << 8 | Int(bytes[place + 1])
                 after = after ?? place + 2
-                // Only backwards, so that it ends.
+                // Pointers must point backwards and are limited in number, so the loop terminates.
                 jumps += 1
                 guard target < place, jumps <= Self.jumpsMax else { return nil }
                 place = target

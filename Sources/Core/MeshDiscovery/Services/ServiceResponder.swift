@@ -2,22 +2,18 @@
 
 package import MeshCore
 
-/// What a server offers to apps on its segment.
+/// The API endpoint that a server advertises to clients on its network segment.
 package struct OfferedService: Hashable, Sendable {
-    /// What people see: the server's name.
+    /// The server's display name.
     package let server: String
-    /// The server's site.
     package let site: String
-    /// Tells the server's host from others of the segment.
+    /// Makes the advertised names unique on the segment.
     package let node: NodeID
-    /// The port of its API.
     package let port: UInt16
-    /// Where the host is reached.
     package let addresses: [IPAddress]
-    /// Whether it speaks TLS.
+    /// Whether the port uses TLS.
     package let isEncrypted: Bool
 
-    /// Describes a service.
     package init(
         server: String, site: String, node: NodeID, port: UInt16, addresses: [IPAddress],
         isEncrypted: Bool = false
@@ -27,34 +23,30 @@ package struct OfferedService: Hashable, Sendable {
     }
 }
 
-/// Answers those who look for servers by DNS-SD over multicast (RFC 6763, RFC 6762), as phones and
-/// tills do without being told an address. The article `ServiceDiscovery` says what it leaves out.
+/// A DNS-SD responder for multicast DNS (RFC 6763, RFC 6762), which lets clients find a server
+/// without a configured address. The article `ServiceDiscovery` lists the omitted features.
 package struct ServiceResponder: Sendable {
-    /// The type under which apps look.
+    /// The service type that clients browse for.
     package static let type = DNSName(dotted: "_holdfast._tcp.local")
     private static let types = DNSName(dotted: "_services._dns-sd._udp.local")
-    /// The port that all of multicast DNS uses.
     package static let port: UInt16 = 5353
-    /// For how long others believe where a host is, and what there is (RFC 6762, §10).
+    /// The times to live of host records and of other records, in seconds (RFC 6762, §10).
     private static let (hostSeconds, serviceSeconds): (UInt32, UInt32) = (120, 4500)
 
-    /// What is to be sent.
     package enum Effect: Hashable, Sendable {
-        /// To all, after a while: others may answer the same.
+        /// Multicast after a delay, which avoids collisions with other responders.
         case tell([UInt8], after: Duration)
-        /// To whoever asked, at once.
+        /// Send to the querier immediately.
         case reply([UInt8])
     }
 
     private var service: OfferedService?
-    /// When all heard each record last.
+    /// When each record was last multicast in a response.
     private var told: [DNSRecord: Instant] = [:]
 
-    /// Offers nothing yet.
     package init() {}
 
-    /// Offers a service from now on, another than before, or none: whoever knows the old one hears
-    /// that it is gone.
+    /// Replaces the advertised service; nil stops advertising. The previous records are withdrawn.
     package mutating func offer(_ next: OfferedService?, at now: Instant) -> [Effect] {
         guard next != service else { return [] }
         var effects: [Effect] = []
@@ -63,23 +55,21 @@ package struct ServiceResponder: Sendable {
         guard let next else { return effects }
         told = [:]
         let message = DNSAnswer.encode(records(next))
-        // Twice, a second apart, since datagrams are lost (§8.3).
+        // Announce twice, a second apart, because datagrams can be lost (§8.3).
         return effects + [.tell(message, after: .zero), .tell(message, after: .seconds(1))]
     }
 
     private func farewell(_ old: OfferedService) -> Effect {
-        // Others may be of the type too.
+        // The record that lists the service type stays, because other servers may offer it too.
         let gone = records(old).filter { $0.name != Self.types }.map {
             DNSRecord(name: $0.name, data: $0.data, seconds: 0)
         }
         return .tell(DNSAnswer.encode(gone), after: .zero)
     }
 
-    /// Hears what somebody on the segment has sent.
+    /// Handles a datagram from the segment.
     ///
-    /// - Parameter port: from which it came: who asks from another than that of multicast DNS wants
-    ///   an
-    ///   answer for himself.
+    /// - Parameter port: its source port. A query from a port other than 5353 gets a unicast reply.
     package mutating func receive(
         _ bytes: [UInt8], from port: UInt16, at now: Instant
     ) -> [Effect] {
@@ -89,14 +79,14 @@ package struct ServiceResponder: Sendable {
             query.questions.contains { record.answers($0) } && !isKnown(record, to: query)
         }
         guard !answers.isEmpty else { return [] }
-        // Whoever finds the service wants to know where it is.
+        // A client that finds the service will need its host and addresses next.
         let isService = answers.contains { if case .address = $0.data { false } else { true } }
         let more = isService ? all.filter { !answers.contains($0) && $0.name != Self.types } : []
         guard port == Self.port else {
             guard query.questions.count == 1 else { return [] }
             return [.reply(DNSAnswer.encode(to: query, answers, more: more))]
         }
-        // What all have heard within the last second is not said again (§6).
+        // Records that were multicast within the last second are not repeated (§6).
         guard answers.contains(where: { told[$0].map { now.since($0) >= .seconds(1) } ?? true })
         else { return [] }
         for record in answers { told[record] = now }
@@ -104,7 +94,7 @@ package struct ServiceResponder: Sendable {
         return [.tell(DNSAnswer.encode(answers, more: more), after: delay)]
     }
 
-    /// Whether the asker says that he knows it, and will for a while (§7.1).
+    /// Known-answer suppression: the querier has the record with at least half its TTL left (§7.1).
     private func isKnown(_ record: DNSRecord, to query: DNSQuery) -> Bool {
         guard case .pointer(let target) = record.data else { return false }
         return query.known.contains {
@@ -112,17 +102,17 @@ package struct ServiceResponder: Sendable {
         }
     }
 
-    /// The name under which a server's host is found.
+    /// The `.local` host name of a server.
     package static func host(of node: NodeID) -> String { host(ofID: node.description) }
 
-    /// The same, for a server's identity in hexadecimal.
+    /// The same, for a node ID in hexadecimal.
     package static func host(ofID id: String) -> String { "holdfast-\(mark(ofID: id)).local" }
 
     private static func mark(ofID id: String) -> Substring { id.prefix(8) }
 
     private func records(_ service: OfferedService) -> [DNSRecord] {
         let mark = Self.mark(ofID: service.node.description)
-        // Names are unique in a mesh, and two meshes may share a segment.
+        // Server names are unique only within a mesh, and two meshes may share a segment.
         let label = "\(service.server.prefix(62 - mark.count)) \(mark)"
         let instance = DNSName([label] + Self.type.labels)
         let host = DNSName(dotted: Self.host(of: service.node))

@@ -5,8 +5,7 @@ import MeshDiscovery
 import MeshTesting
 import Testing
 
-/// Who has the address that a site's servers share.
-@Suite struct `The address of a site` {
+@Suite struct `The shared IP address of a site` {
     private let nodes: [NodeID] = [
         TestMesh.bytes(1, 0), TestMesh.bytes(2, 0), TestMesh.bytes(3, 0),
     ]
@@ -22,7 +21,7 @@ import Testing
         AddressDuty.View(holder: holder, present: Set(present), isReady: isReady)
     }
 
-    @Test func `stays with whoever has it, as long as he is there`() {
+    @Test func `stays with its holder while the holder is reachable`() {
         var first = AddressDuty(of: nodes[0])
         #expect(first.decide(view(nodes[2], nodes), at: at(0)) == .leave)
         #expect(first.decide(view(nodes[2], nodes), at: at(60_000)) == .leave)
@@ -30,7 +29,7 @@ import Testing
         #expect(last.decide(view(nodes[2], nodes), at: at(0)) == .hold)
     }
 
-    @Test func `goes to the next in order, and to others after him`() {
+    @Test func `is claimed after a delay that grows with a server's position`() {
         let left = [nodes[0], nodes[1]]
         var first = AddressDuty(of: nodes[0])
         #expect(first.decide(view(nodes[2], left), at: at(0)) == .leave)
@@ -39,24 +38,24 @@ import Testing
         #expect(second.decide(view(nodes[2], left), at: at(0)) == .leave)
         #expect(second.decide(view(nodes[2], left), at: at(599)) == .leave)
         #expect(second.decide(view(nodes[2], left), at: at(600)) == .claim)
-        // The first has taken it meanwhile.
+        // Meanwhile, the first server has claimed it.
         #expect(second.decide(view(nodes[0], left), at: at(700)) == .leave)
     }
 
-    @Test func `is counted anew from each holder that goes`() {
+    @Test func `restarts the takeover delay for each holder that fails`() {
         var second = AddressDuty(of: nodes[1])
         #expect(second.decide(view(nodes[2], [nodes[0], nodes[1]]), at: at(0)) == .leave)
         #expect(second.decide(view(nodes[0], [nodes[0], nodes[1]]), at: at(200)) == .leave)
         #expect(second.decide(view(nodes[2], [nodes[0], nodes[1]]), at: at(400)) == .leave)
     }
 
-    @Test func `comes to a server that is not ready where no other takes it`() {
+    @Test func `is claimed by a server that is not ready if no other claims it`() {
         var first = AddressDuty(of: nodes[0])
         #expect(first.decide(view(nil, [nodes[0]], isReady: false), at: at(0)) == .leave)
         #expect(first.decide(view(nil, [nodes[0]], isReady: false), at: at(3300)) == .claim)
     }
 
-    @Test func `is not taken by a server that has just started, though it had it before`() {
+    @Test func `is not taken by a server that has just started, even the previous holder`() {
         var first = AddressDuty(of: nodes[0])
         for holder in [nodes[0], nil] {
             let view = AddressDuty.View(

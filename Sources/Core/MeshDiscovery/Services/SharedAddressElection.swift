@@ -2,32 +2,30 @@
 
 package import MeshCore
 
-/// Decides whether this server holds the address that the servers of its site share.
+/// Decides whether this server holds the virtual IP address that the servers of its site share.
 ///
-/// Whoever holds it has said so in a record, and keeps it as long as it is there. Where it is not,
-/// the others take over in their order, each after those before it had time to. On two sides of a
-/// cut each has a holder; once they meet the record has one value again, and the other leaves. The
-/// article `ServiceDiscovery` says more.
+/// The holder is named in a replicated record, and keeps the address while it is reachable. If it
+/// fails, the others claim the address in order of node ID, each after a longer delay. During a
+/// network partition each side has a holder. Afterwards the record converges on one of them, and
+/// the other releases the address.
 package struct AddressDuty: Sendable {
-    /// For how long each waits for the one before it in order.
+    /// The additional delay for each position in the takeover order.
     package static let patience = Duration.milliseconds(300)
 
-    /// So many turns a server that is not ready leaves to others.
+    /// A server that is not ready moves back by this many positions.
     private static let turnsOfOthers = 10
 
-    /// What is known at a moment.
     package struct View: Sendable {
-        /// Who said last that it holds the address; nil if nobody ever did.
+        /// The server that last claimed the address; nil if none ever has.
         package let holder: NodeID?
-        /// The servers that take part and answer now, this one among them.
+        /// The participating servers that are reachable, including this one.
         package let present: Set<NodeID>
-        /// Whether this server may serve apps.
+        /// Whether this server is ready to serve clients.
         package let isReady: Bool
-        /// Whether this server cannot have the address now, or has just started: what it knows may
-        /// be old.
+        /// Whether this server cannot take the address now, or has just started and may have stale
+        /// information.
         package let isBarred: Bool
 
-        /// Describes a moment.
         package init(
             holder: NodeID?, present: Set<NodeID>, isReady: Bool, isBarred: Bool = false
         ) {
@@ -36,23 +34,20 @@ package struct AddressDuty: Sendable {
         }
     }
 
-    /// What to do.
     package enum Step: Sendable {
         /// Keep the address.
         case hold
-        /// Say that this server holds it, and hold it.
+        /// Record this server as the holder, and take the address.
         case claim
-        /// Do not have it.
+        /// Release the address if this server has it.
         case leave
     }
 
     private let own: NodeID
     private var missing: (holder: NodeID?, since: Instant)?
 
-    /// The duty of a server.
     package init(of own: NodeID) { self.own = own }
 
-    /// Judges what is known now.
     package mutating func decide(_ view: View, at now: Instant) -> Step {
         if view.isBarred { return .leave }
         if let holder = view.holder, holder == own || view.present.contains(holder) {
@@ -62,8 +57,8 @@ package struct AddressDuty: Sendable {
         if missing?.holder != view.holder || missing == nil { missing = (view.holder, now) }
         guard let since = missing?.since else { return .leave }
         let place = view.present.sorted().firstIndex(of: own) ?? 0
-        // One that had better not serve is better than none. The first waits too: a line may be
-        // lost for a moment.
+        // A holder that is not ready is better than none. Even the first candidate waits, because
+        // the link to the holder may be down only briefly.
         let turn = 1 + (view.isReady ? place : place + Self.turnsOfOthers)
         return now.since(since) >= Self.patience * turn ? .claim : .leave
     }

@@ -5,8 +5,9 @@ import MeshDiscovery
 import MeshTesting
 import Testing
 
-/// A responder of DNS-SD, asked in bytes that are written by hand from the RFCs.
-@Suite struct `A server that apps look for` {
+/// The queries are built byte by byte from the RFCs, without the product's encoder. The record
+/// types are A (1), PTR (12), TXT (16), SRV (33) and ANY (255).
+@Suite struct `The DNS-SD responder` {
     private let start = Instant(nanoseconds: 0)
     private let service = OfferedService(
         server: "till-1", site: "s12", node: TestMesh.bytes(0xab, 7), port: 7373,
@@ -22,7 +23,7 @@ import Testing
         text.split(separator: ".").flatMap { [UInt8($0.utf8.count)] + Array($0.utf8) } + [0]
     }
 
-    /// A question for a name of a type.
+    /// Encodes a query with one question and an optional known answer.
     private func query(
         _ text: String, _ type: UInt8, known: [UInt8] = [], id: UInt8 = 0
     ) -> [UInt8] {
@@ -34,19 +35,19 @@ import Testing
         bytes.indices.contains { bytes[$0...].starts(with: part) }
     }
 
-    @Test func `says so twice when it comes, and once when it goes`() {
+    @Test func `announces a service twice, and withdraws it with a TTL of zero`() {
         var responder = ServiceResponder()
         let told = responder.offer(service, at: start)
         #expect(told.count == 2 && responder.offer(service, at: start).isEmpty)
         guard case .tell(let bytes, after: .zero) = told[0] else {
-            Issue.record("nothing is told at once")
+            Issue.record("there is no immediate announcement")
             return
         }
-        // An answer with authority, and no question.
+        // The header is that of an authoritative response without questions.
         #expect(bytes.prefix(6) == [0, 0, 0x84, 0, 0, 0])
         #expect(holds(bytes, [0, 33, 0, 1, 0, 0, 0, 120]) && holds(bytes, [10, 1, 2, 3]))
         guard case .tell(let gone, after: .zero)? = responder.offer(nil, at: start).first else {
-            Issue.record("nobody hears that it goes")
+            Issue.record("the service is not withdrawn")
             return
         }
         #expect(holds(gone, [0, 33, 0, 1, 0, 0, 0, 0]))
@@ -59,7 +60,7 @@ import Testing
         ("_HOLDFAST._tcp.local", 12), ("_services._dns-sd._udp.local", 12),
         ("holdfast-abababab.local", 1), ("_holdfast._tcp.local", 255),
     ])
-    func `answers all for what it has`(name: String, type: UInt8) {
+    func `multicasts a response to a query for its records`(name: String, type: UInt8) {
         var responder = offered()
         let node = String(service.node.description.prefix(8))
         let asked = name.replacing("abababab", with: node)
@@ -71,11 +72,11 @@ import Testing
         }
         #expect(delay >= .milliseconds(20) && delay <= .milliseconds(120))
         #expect(holds(bytes, [10, 1, 2, 3]))
-        // Whoever asks again at once has heard it.
+        // An immediate repeat of the query gets no response.
         #expect(responder.receive(query(asked, type), from: 5353, at: later).isEmpty)
     }
 
-    @Test func `is silent on what others have, and on what the asker knows`() throws {
+    @Test func `ignores queries for other records, and suppresses known answers`() throws {
         var responder = offered()
         let later = start.advanced(by: .seconds(2))
         for (name, type) in [("_http._tcp.local", 12), ("_holdfast._tcp.local", 16)] {
@@ -84,7 +85,7 @@ import Testing
         }
         let mark = service.node.description.prefix(8)
         let label = "till-1 \(mark)"
-        // The name of the type stands at byte 12 of the message.
+        // The compression pointer refers to the service type at offset 12.
         let target = [UInt8(label.utf8.count)] + Array(label.utf8) + [0xc0, 12]
         func known(_ seconds: UInt8) -> [UInt8] {
             [0xc0, 12, 0, 12, 0, 1, 0, 0, seconds, 0, 0, UInt8(target.count)] + target
@@ -96,7 +97,7 @@ import Testing
         #expect(!responder.receive(stale, from: 5353, at: later).isEmpty)
     }
 
-    @Test func `answers whoever asks as of an ordinary server for himself`() {
+    @Test func `replies by unicast to a query from a port other than 5353`() {
         var responder = offered()
         let asked = query("_holdfast._tcp.local", 12, id: 77)
         guard case .reply(let bytes)? = responder.receive(asked, from: 40_000, at: start).first
@@ -104,7 +105,7 @@ import Testing
             Issue.record("no reply")
             return
         }
-        // With his number and his question, and nothing that he may keep for long.
+        // The reply repeats the query's ID and question, and has a TTL of 10 s.
         #expect(bytes.prefix(6) == [0, 77, 0x84, 0, 0, 1])
         #expect(holds(bytes, [0, 33, 0, 1, 0, 0, 0, 10]))
     }
@@ -119,7 +120,7 @@ import Testing
         return bytes
     }
 
-    @Test func `shortens a long name but keeps its mark, and fits its reply into 512 bytes`() {
+    @Test func `truncates a long name but keeps the node ID, and fits its reply into 512 bytes`() {
         let addresses = (1...8).compactMap { IPAddress("fd00::\($0)") }
         let bytes = reply(
             to: query("_holdfast._tcp.local", 12), server: String(repeating: "n", count: 63),
@@ -130,7 +131,7 @@ import Testing
         #expect(bytes.prefix(8) == [0, 0, 0x84, 0, 0, 1, 0, 1])
     }
 
-    @Test func `takes any bytes`() {
+    @Test func `does not crash or hang on corrupt queries`() {
         var responder = offered()
         var random = SeededGenerator(seed: 5)
         let whole = query(

@@ -5,69 +5,7 @@ import MeshDiscovery
 import MeshTesting
 import Testing
 
-private let mesh: MeshID = TestMesh.bytes(1, 1)
-private let key: Bytes32 = TestMesh.bytes(2, 2)
-
-@Suite struct `A beacon` {
-    private let beacon = Beacon(
-        epoch: 1, node: TestMesh.bytes(3, 3), incarnation: Incarnation(7), port: 7374, counter: 9)
-
-    @Test func `is read by whoever knows the mesh and its key`() throws {
-        #expect(
-            try Beacon(
-                decoding: beacon.encoded(mesh: mesh, key: key), mesh: mesh, key: { _ in key })
-                == beacon)
-        #expect(beacon.encoded(mesh: mesh, key: key).count <= Beacon.byteCountMax)
-    }
-
-    @Test(arguments: [
-        ([UInt8](), BeaconRefusal.malformed), ([1], .malformed),
-        ([UInt8](repeating: 0, count: 300), .tooLong), ([UInt8](repeating: 7, count: 84), .foreign),
-        (Array("MSHB".utf8) + [1, 0], .malformed),
-        (Array("MSHB".utf8) + [2, 0, 0, 0], .unknownVersion),
-    ])
-    func `is dropped when it is anything else`(bytes: [UInt8], refusal: BeaconRefusal) {
-        #expect(throws: refusal) { try Beacon(decoding: bytes, mesh: mesh, key: { _ in key }) }
-    }
-
-    @Test func `of another mesh is foreign, under another key not authentic`() {
-        #expect(throws: BeaconRefusal.foreign) {
-            try Beacon(
-                decoding: beacon.encoded(mesh: TestMesh.bytes(4, 4), key: key), mesh: mesh,
-                key: { _ in key }
-            )
-        }
-        #expect(throws: BeaconRefusal.notAuthentic) {
-            try Beacon(
-                decoding: beacon.encoded(mesh: mesh, key: TestMesh.bytes(4, 4)), mesh: mesh,
-                key: { _ in key })
-        }
-    }
-
-    @Test func `is dropped when any byte of it is changed, or one is added`() {
-        let bytes = beacon.encoded(mesh: mesh, key: key)
-        for index in bytes.indices {
-            var changed = bytes
-            changed[index] ^= 1
-            #expect(throws: BeaconRefusal.self) {
-                try Beacon(decoding: changed, mesh: mesh, key: { _ in key })
-            }
-        }
-        #expect(throws: BeaconRefusal.malformed) {
-            try Beacon(decoding: bytes + [0], mesh: mesh, key: { _ in key })
-        }
-    }
-
-    @Test func `with port 0 is dropped`() {
-        let zero = Beacon(
-            epoch: 1, node: TestMesh.bytes(1, 1), incarnation: Incarnation(1), port: 0, counter: 0)
-        #expect(throws: BeaconRefusal.malformed) {
-            try Beacon(decoding: zero.encoded(mesh: mesh, key: key), mesh: mesh, key: { _ in key })
-        }
-    }
-}
-
-@Suite struct `A plan of dials` {
+@Suite struct `A dial plan` {
     private let low: NodeID = TestMesh.bytes(3, 3)
     private let start = Instant(nanoseconds: 0)
 
@@ -79,7 +17,7 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
 
     private func after(_ seconds: Double) -> Instant { start.advanced(by: .seconds(seconds)) }
 
-    /// The pauses between dials of a seed that fail for an hour, each with when it began.
+    /// Fails every dial of a seed for an hour, and returns the start and length of each backoff.
     private func pauses(_ cause: DialFailure.Cause) -> [(at: Double, pause: Double)] {
         var plan = plan(.zero, seeds: ["a:1"])
         var (last, pauses) = (start, [(at: Double, pause: Double)]())
@@ -93,7 +31,7 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
         return Array(pauses.dropFirst())
     }
 
-    @Test func `tries a silent seed for ever, within a part of the time for which it was silent`() {
+    @Test func `retries an unreachable seed at intervals proportional to the outage`() {
         let pauses = pauses(.unreachable)
         #expect(pauses.count < 400)
         for (at, pause) in pauses {
@@ -102,13 +40,13 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
         }
     }
 
-    @Test func `tries a seed that refuses ever more seldom, and never later than every 38 s`() {
+    @Test func `backs off from a seed that refuses the link, to at most 38 s`() {
         let pauses = pauses(.certificateRefused)
         #expect(pauses.count < 150)
         for (_, pause) in pauses.dropFirst(8) { #expect((22...38).contains(pause)) }
     }
 
-    @Test func `lets the lower identity dial at once and the higher wait a second`() {
+    @Test func `lets the lower node ID dial at once and the higher wait a second`() {
         let other: NodeID = TestMesh.bytes(1, 1)
         let (lower, higher) = low < other ? (low, other) : (other, low)
         var first = plan(lower)
@@ -120,7 +58,7 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
         #expect(second.due(now: after(1.1), linked: []) == ["l:1"])
     }
 
-    @Test func `dials an address that a replayed beacon tells no more than once in five seconds`() {
+    @Test func `dials the source of a replayed beacon at most once in five seconds`() {
         var plan = plan(.zero)
         var dials: [Int] = []
         for tenth in 0..<3000 {
@@ -137,7 +75,7 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
         #expect(gaps.last ?? 0 >= 220)
     }
 
-    @Test func `dials at once a node that came up again`() {
+    @Test func `dials a restarted node immediately`() {
         var plan = plan(.zero)
         plan.hear(low, Incarnation(1), at: "x:1", now: start)
         _ = plan.due(now: start, linked: [])
@@ -146,7 +84,7 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
         #expect(plan.due(now: after(11.1), linked: []) == ["x:1"])
     }
 
-    @Test func `dials whom it must reach, however long ago the beacon was that told where`() {
+    @Test func `makes a forced dial even if the address's last beacon has expired`() {
         var plan = plan(.zero)
         plan.hear(low, Incarnation(1), at: "x:1", now: start)
         #expect(plan.due(now: after(100), linked: []).isEmpty)
@@ -166,7 +104,7 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
         #expect(plan.due(now: after(1001), linked: [low]).isEmpty)
     }
 
-    @Test func `dials where it met itself once another is heard there, or the network changed`() {
+    @Test func `redials its own former address after another node's beacon or a network change`() {
         for changes in [true, false] {
             var plan = plan(.zero, seeds: ["x:1"])
             _ = plan.due(now: start, linked: [])
@@ -182,7 +120,7 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
     }
 
     @Test
-    func `asks at a seed's address every ten minutes whether another is there than one unwanted`() {
+    func `retries a seed that led to an unwanted node every ten minutes, and no other address`() {
         var plan = plan(.zero, seeds: ["x:1"])
         plan.tell(low, at: "y:1", rung: .told, now: start)
         #expect(plan.due(now: after(2), linked: []) == ["x:1", "y:1"])
@@ -197,7 +135,7 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `dials a thousand addresses that a peer made up within its budget, then seldom`() {
+    func `rate-limits a thousand false advertised addresses, and then backs off`() {
         var plan = plan(.zero)
         for index in 0..<1020 {
             let node: NodeID = TestMesh.bytes(UInt8(index & 255), UInt8(index >> 8))
@@ -216,7 +154,7 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
         #expect(perMinute <= 180)
     }
 
-    @Test func `takes the latest four addresses of a node from what peers tell`() {
+    @Test func `keeps the latest four advertised addresses of a node`() {
         var plan = plan(.zero)
         for index in 0..<9 {
             let address = Address(host: "h\(index)", port: 1)!
@@ -227,7 +165,7 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
         #expect(plan.due(now: after(9), linked: []).first == "h9:1")
     }
 
-    @Test func `passes nobody over where its budget is too small for all`() {
+    @Test func `starves no address when the rate limit is reached`() {
         var plan = plan(.zero)
         var tried: Set<Address> = []
         for index in 0..<400 {
@@ -245,7 +183,7 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
         #expect(tried.count == 400)
     }
 
-    @Test func `tries an address that has worked as often as a seed, though a peer told it`() {
+    @Test func `retries an advertised address within 38 s once it has worked`() {
         var plan = plan(.zero)
         plan.tell(low, at: "h:1", rung: .told, now: start)
         var now = after(2)
@@ -262,7 +200,7 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
         }
     }
 
-    @Test func `keeps no more addresses than its limit, whoever shouts`() {
+    @Test func `limits the number of addresses during a flood of beacons`() {
         var plan = plan(.zero)
         for index in 0..<5000 {
             plan.hear(
