@@ -10,61 +10,54 @@ internal import Synchronization
     internal import Glibc
 #endif
 
-/// Multicast datagrams on every interface that is up, IPv4 and IPv6: bytes and addresses only. For
-/// beacons, and for multicast DNS.
+/// Sends and receives multicast datagrams on every interface, over IPv4 and IPv6, without
+/// interpreting them. Discovery beacons and multicast DNS both use it.
 ///
-/// One socket a family receives; one socket for each interface sends, since the outgoing interface
-/// is a setting of the socket. Groups are joined by interface name, and again at each `refresh`,
-/// because addresses change and switches forget.
+/// One socket per address family receives. One socket per interface sends, because the outgoing
+/// interface is a socket option. Each `refresh` joins the groups again, because addresses change
+/// and switches expire group memberships.
 package final class BeaconPort: Sendable {
-    /// Beacons that are read of one socket within a tenth of a second.
+    /// The maximum number of datagrams read from one socket in 100 ms.
     private static let readAtOnce = 50
     private let paused = Atomic<Int>(0)
-    /// How often a socket was left alone because too much came.
+    /// How often reading was paused because that limit was reached.
     package var pauses: Int { paused.load(ordering: .relaxed) }
 
-    /// Where beacons go.
+    /// The multicast group and its socket options.
     package struct Group: Sendable {
-        /// The IPv4 group.
         package var v4 = "239.255.73.74"
-        /// The IPv6 group; nil for none.
+        /// Nil disables IPv6.
         package var v6: String? = "ff15::7374"
-        /// The UDP port.
         package var port = 7375
         /// How many routers a beacon may cross, plus one.
         package var ttl = 1
         /// Interfaces by name; nil for all that are up.
         package var interfaces: [String]?
-        /// Whether datagrams leave from that port too, which other programs may use as well.
+        /// Whether `port` is also the source port. Other programs may then share it.
         package var sendsFromPort = false
-        /// Longest datagram that is looked at, in bytes; the socket cuts longer ones off.
+        /// The socket truncates longer datagrams. The default is one more than the longest beacon,
+        /// so that an oversized one can be recognised.
         package var byteCountMax = 257
 
-        /// The defaults.
         package init() {}
     }
 
-    /// A datagram and where it came from.
     package struct Arrival: Sendable {
-        /// The bytes, at most one more than a beacon may have.
         package let bytes: [UInt8]
-        /// The sender's address.
         package let source: SocketAddress
         /// The local interface whose network the source is in; nil if it is in none.
         package let interface: String?
     }
 
-    /// What was sent on one interface.
+    /// The send statistics of one interface.
     package struct Traffic: Sendable {
-        /// The interface.
         package let name: String
-        /// The address that beacons come from.
+        /// The source address of its datagrams.
         package let address: String
-        /// Beacons sent.
         package var sent: UInt64 = 0
-        /// Beacons that could not be sent.
+        /// The number of datagrams that could not be sent.
         package var lost: UInt64 = 0
-        /// Why the last beacon could not; nil once one was sent again.
+        /// The error of the last send; nil if it succeeded.
         package var error: String?
     }
 
@@ -102,7 +95,7 @@ package final class BeaconPort: Sendable {
     private let heard: @Sendable (Arrival) -> Void
     private let state = Mutex(State())
 
-    /// Makes a port; `refresh` opens it.
+    /// No socket is opened until `refresh` is called.
     package init(
         group: any EventLoopGroup, settings: Group, heard: @escaping @Sendable (Arrival) -> Void
     ) {
@@ -111,7 +104,7 @@ package final class BeaconPort: Sendable {
         self.heard = heard
     }
 
-    /// The interfaces on which beacons are sent now, with what was sent.
+    /// The statistics of the interfaces that are in use.
     package var traffic: [Traffic] { state.withLock { $0.senders.map(\.traffic) } }
 
     /// The networks of this host's interfaces.
@@ -138,7 +131,7 @@ package final class BeaconPort: Sendable {
             + hosts.filter { $0.contains(":") && !$0.contains("%") }
     }
 
-    /// Opens what is not open, joins what is not joined, and drops what is gone.
+    /// Brings the sockets and group memberships in line with the host's current interfaces.
     package func refresh() async {
         let devices = ((try? System.enumerateDevices()) ?? []).filter { device in
             device.multicastSupported && (settings.interfaces?.contains(device.name) ?? true)
@@ -162,7 +155,7 @@ package final class BeaconPort: Sendable {
         }
     }
 
-    /// An interface that was made anew has another index.
+    /// The key includes the index, which changes when an interface is recreated.
     private static func key(_ device: NIONetworkDevice) -> String? {
         device.address.flatMap { key(device.name, device.interfaceIndex, address: $0) }
     }
@@ -186,9 +179,9 @@ package final class BeaconPort: Sendable {
                 value: FixedSizeRecvByteBufferAllocator(capacity: settings.byteCountMax))
     }
 
-    /// Closes the receiver of a family of which an interface is gone.
+    /// Closes the receiver of each address family that has lost an interface.
     ///
-    /// What was joined there stays with the socket, which may join only so many (20 of IPv4).
+    /// The stale group membership would otherwise count towards the socket's limit (20 for IPv4).
     private func reopen(_ devices: [NIONetworkDevice]) async {
         let current = Set(devices.compactMap(Joined.init))
         let closed = state.withLock { state in
@@ -201,7 +194,7 @@ package final class BeaconPort: Sendable {
         for receiver in closed { try? await receiver.close().get() }
     }
 
-    /// Opens the receiver of each family that has none: IPv6 may come long after the start.
+    /// Opens the missing receivers. IPv6 may become available long after startup.
     private func openReceivers() async {
         let open = state.withLock { state in
             state.receivers.removeAll { !$0.isActive }
@@ -224,7 +217,7 @@ package final class BeaconPort: Sendable {
         }
     }
 
-    /// Joins the group on every interface of the receiver's family, leaving first what was joined.
+    /// Joins the group on every interface of the receiver's family, leaving it first if necessary.
     private func join(_ receiver: any Channel, _ devices: [NIONetworkDevice]) async {
         guard let channel = receiver as? any MulticastChannel, let local = receiver.localAddress
         else { return }
@@ -247,18 +240,18 @@ package final class BeaconPort: Sendable {
     private func open(_ device: NIONetworkDevice) -> Sender? {
         guard let address = device.address, let host = address.ipAddress else { return nil }
         let isV4 = address.protocol == .inet
-        // One address of IPv6 an interface is enough, and only the link-local one is always there.
+        // One IPv6 address per interface is enough, and only the link-local one always exists.
         if !isV4, !host.lowercased().hasPrefix("fe80") { return nil }
         let text = isV4 ? settings.v4 : settings.v6
         guard let text, let destination = try? SocketAddress(ipAddress: text, port: settings.port),
             let any = try? SocketAddress(ipAddress: isV4 ? "0.0.0.0" : "::", port: 0),
-            // Bound to the group, a socket has the port and takes nothing that is for the host.
+            // Binding to the group sets the source port without capturing unicast datagrams.
             let socket = try? DatagramSocket(
                 boundTo: settings.sendsFromPort ? destination : any,
                 isShared: settings.sendsFromPort)
         else { return nil }
         if settings.sendsFromPort {
-            // Nobody reads what comes to it.
+            // This socket is never read, so it should not receive multicast.
             _ =
                 isV4
                 ? socket.set(CInt(IPPROTO_IP), IP_MULTICAST_ALL, value: CInt(0))
@@ -308,13 +301,13 @@ package final class BeaconPort: Sendable {
         }?.name
     }
 
-    /// The interface of this host in whose network an address is; nil if it is in none.
+    /// The local interface whose network contains an address; nil if there is none.
     package static func interface(of address: SocketAddress) -> String? {
         interface(of: address, (try? System.enumerateDevices()) ?? [])
     }
 
-    /// Whether an interface is one on which beacons go out: no tunnel and no line between two, and
-    /// loopback only where it is named.
+    /// Whether an interface is a LAN with multicast, and not a tunnel or point-to-point link.
+    /// Loopback counts only if `interfaces` names it.
     package static func isSegment(_ name: String, among interfaces: [String]?) -> Bool {
         guard interfaces?.contains(name) ?? (name != "lo") else { return false }
         return ((try? System.enumerateDevices()) ?? []).contains {
@@ -322,7 +315,7 @@ package final class BeaconPort: Sendable {
         }
     }
 
-    /// Sends one datagram to one host, from the port.
+    /// Sends a unicast datagram from a sender socket of the same address family.
     package func send(_ bytes: [UInt8], to address: SocketAddress) {
         let socket = state.withLock { state in
             state.senders.first { $0.address.protocol == address.protocol }?.socket
@@ -346,7 +339,6 @@ package final class BeaconPort: Sendable {
         }
     }
 
-    /// Closes every socket.
     package func close() async {
         let receivers = state.withLock { state in
             for sender in state.senders { sender.socket.close() }

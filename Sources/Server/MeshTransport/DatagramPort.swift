@@ -4,9 +4,10 @@ package import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// Datagrams to and from members, on the port of the links: bytes and addresses only.
+/// Sends and receives the membership protocol's UDP datagrams, without interpreting them. It uses
+/// the same port number as the TCP links.
 package final class DatagramPort: Sendable {
-    /// Longest datagram that is looked at, in bytes; the socket cuts longer ones off.
+    /// The socket truncates longer datagrams.
     private static let bytesMax = 1280
 
     private let sockets: [DatagramSocket]
@@ -20,9 +21,9 @@ package final class DatagramPort: Sendable {
         self.channels = channels
     }
 
-    /// Opens a socket, and one more for IPv6 where the host is every address.
+    /// Opens a socket, and a second one for IPv6 if the host is the wildcard address.
     ///
-    /// - Parameter heard: called on the event loop with each datagram and its source.
+    /// - Parameter onReceive: called on the event loop with each datagram and its source.
     package static func open(
         group: any EventLoopGroup, host: String, port: Int,
         heard: @escaping @Sendable ([UInt8], SocketAddress) -> Void
@@ -56,7 +57,7 @@ package final class DatagramPort: Sendable {
         return (socket, try await socket.receive(by: bootstrap))
     }
 
-    /// Sends one datagram; one that cannot be sent is lost, as datagrams are, and counted.
+    /// Sends a datagram. If that fails, the datagram is dropped and counted.
     package func send(_ bytes: [UInt8], to address: SocketAddress) {
         let socket = sockets.first { $0.family == address.protocol }
         guard let socket, socket.send(bytes, to: address) == nil else {
@@ -65,25 +66,24 @@ package final class DatagramPort: Sendable {
         }
     }
 
-    /// Closes the sockets.
     package func close() async {
         for socket in sockets { socket.close() }
         for channel in channels { try? await channel.close().get() }
     }
 }
 
-/// How a host to listen on is said.
+/// Helpers for binding to a configured host.
 enum ListenHost {
-    /// Every address, of IPv6 too where the host has it.
+    /// Stands for all addresses, including those of IPv6 if it is available.
     static let every = "0.0.0.0"
 
-    /// An address is taken as it stands: the system's resolver turns one of IPv4 into one of IPv6
-    /// on a host that has no IPv4.
+    /// IP literals bypass the system's resolver, which would turn an IPv4 address into an IPv6 one
+    /// on a host without IPv4.
     static func address(_ host: String, port: Int) throws -> SocketAddress {
         if let address = try? SocketAddress(ipAddress: host, port: port) { return address }
         return try SocketAddress.makeAddressResolvingHost(host, port: port)
     }
-    /// A socket of IPv6 does not take IPv4 as well: that one has a socket of its own.
+    /// Keeps an IPv6 socket from accepting IPv4, which has its own socket.
     static let onlyV6 = ChannelOptions.Types.SocketOption(
         level: .ipv6, name: NIOBSDSocket.Option(rawValue: CInt(IPV6_V6ONLY)))
 }

@@ -9,31 +9,28 @@ internal import Synchronization
     internal import Glibc
 #endif
 
-/// A UDP socket of which an error of sending costs one datagram.
+/// A UDP socket on which a send error loses only that datagram.
 ///
-/// NIO ends a datagram channel at most errors of a write: after a cable that was pulled out
-/// (`ENETUNREACH`) or a firewall's rule (`EPERM`) nothing would be sent until the next start. NIO
-/// only receives here.
+/// NIO closes a datagram channel after most write errors, so an unplugged cable (`ENETUNREACH`) or
+/// a firewall rule (`EPERM`) would stop all sending until a restart. NIO is therefore used only for
+/// receiving.
 final class DatagramSocket: Sendable {
-    /// What is asked for; the system grants what its own limit allows.
+    /// The requested size of the send buffer. The kernel may cap it.
     private static let bufferBytes: CInt = 1 << 20
 
     private let descriptor: Mutex<CInt?>
-    /// Of the address it is bound to.
     let family: NIOBSDSocket.ProtocolFamily
 
-    /// Opens a socket, bound to an address.
+    /// Opens and binds a socket. An IPv6 socket does not accept IPv4.
     ///
-    /// - Parameters:
-    ///   - address: a socket of IPv6 takes IPv6 alone.
-    ///   - isShared: whether other programs may be bound to it too.
+    /// - Parameter isShared: whether other programs may bind to the same address.
     init(boundTo address: SocketAddress, isShared: Bool = false) throws {
         family = address.protocol
         let kind = SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue
         let opened = socket(CInt(family.rawValue), CInt(kind), 0)
         guard opened >= 0 else { throw IOError(errnoCode: errno, reason: "socket") }
         descriptor = Mutex(opened)
-        // What waits for the hardware address of a neighbour that is gone takes room from the rest.
+        // Datagrams that await ARP resolution of a dead neighbour take up buffer space.
         set(SOL_SOCKET, SO_SNDBUF, value: Self.bufferBytes)
         // With SO_REUSEPORT, some kernels would give this socket the multicast of another.
         if isShared { set(SOL_SOCKET, SO_REUSEADDR, value: CInt(1)) }
@@ -47,9 +44,7 @@ final class DatagramSocket: Sendable {
 
     deinit { close() }
 
-    /// Sets an option of the socket.
-    ///
-    /// - Returns: whether it was taken.
+    /// Sets a socket option, and returns whether that succeeded.
     @discardableResult
     func set<Value>(_ level: CInt, _ name: CInt, value: Value) -> Bool {
         descriptor.withLock { descriptor in
@@ -60,9 +55,7 @@ final class DatagramSocket: Sendable {
         }
     }
 
-    /// Sends one datagram, or loses it.
-    ///
-    /// - Returns: the error's number; nil if it was sent.
+    /// Returns nil if the datagram was sent, and otherwise the `errno` value.
     func send(_ bytes: [UInt8], to address: SocketAddress) -> CInt? {
         descriptor.withLock { descriptor in
             guard let descriptor else { return EBADF }
@@ -73,14 +66,13 @@ final class DatagramSocket: Sendable {
         }
     }
 
-    /// Receives on the same socket, by a channel that is to be closed besides.
+    /// Opens a receiving channel on a duplicate of the descriptor. Close it separately.
     func receive(by bootstrap: DatagramBootstrap) async throws -> any Channel {
         let copy = descriptor.withLock { $0.map { fcntl($0, F_DUPFD_CLOEXEC, 0) } } ?? -1
         guard copy >= 0 else { throw IOError(errnoCode: errno, reason: "dup") }
         return try await bootstrap.withBoundSocket(copy).get()
     }
 
-    /// Sends no more.
     func close() {
         descriptor.withLock { descriptor in
             if let open = descriptor { _ = Glibc.close(open) }
@@ -90,7 +82,7 @@ final class DatagramSocket: Sendable {
 }
 
 extension SocketAddress {
-    /// Calls the body with the address as the system takes it; -1 for a Unix socket.
+    /// Calls `body` with the address as a `sockaddr`. Returns -1 for a Unix socket.
     fileprivate func withSockaddr<Result: SignedInteger>(
         _ body: (UnsafePointer<sockaddr>, socklen_t) -> Result
     ) -> Result {
@@ -122,7 +114,7 @@ extension SocketAddress {
     }
 }
 
-/// Hands datagrams on; an error on the socket is a lost datagram, never the end of receiving.
+/// Passes datagrams to a callback. Socket errors are ignored, so that receiving never stops.
 final class DatagramHandler: ChannelInboundHandler {
     typealias InboundIn = AddressedEnvelope<ByteBuffer>
 
@@ -134,9 +126,9 @@ final class DatagramHandler: ChannelInboundHandler {
     private var count = 0
 
     /// - Parameters:
-    ///   - most: what is read within a tenth of a second; beyond it the socket is left alone until
-    ///     the next, and the kernel drops what does not fit there. So a flood costs little.
-    ///   - paused: called each time that happens.
+    ///   - limit: the number of datagrams per 100 ms at which reading pauses for 100 ms. The kernel
+    ///     drops what overflows its buffer, so a flood costs little.
+    ///   - onPause: called at each such pause.
     init(
         atMost most: Int = .max, paused: @escaping () -> Void = {},
         heard: @escaping (AddressedEnvelope<ByteBuffer>) -> Void

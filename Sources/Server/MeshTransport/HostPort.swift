@@ -17,12 +17,13 @@ package enum HostPort {
         text(host(address) ?? address.ipAddress ?? "?", port: address.port ?? 0)
     }
 
-    /// The address to dial for a beacon's source; nil for one that no host can have.
+    /// Combines a source's host with a port to dial; nil if the source is not a unicast address.
     package static func dialable(_ source: SocketAddress, port: UInt16) -> Address? {
         host(source).flatMap { Address(host: $0, port: port) }
     }
 
-    /// An address of digits with its port, also a local one of IPv6 with its interface.
+    /// Parses an IP literal. A link-local IPv6 address may name its interface, as in
+    /// `fe80::1%eth0`.
     package static func address(_ host: String, port: Int) -> SocketAddress? {
         guard let percent = host.firstIndex(of: "%") else {
             return try? SocketAddress(ipAddress: host, port: port)
@@ -37,7 +38,7 @@ package enum HostPort {
         return SocketAddress(address, host: host)
     }
 
-    /// The source without its port, as it can be dialled; nil for one that no host can have.
+    /// The source's host in a form that can be dialled; nil if it is not a unicast address.
     package static func host(_ source: SocketAddress) -> String? {
         guard let ip = source.ipAddress, let bytes = source.networkBytes else { return nil }
         switch source {

@@ -9,27 +9,26 @@ internal import NIOCore
     internal import Glibc
 #endif
 
-/// An address of IPv4 that this host has for a second at a time, besides its own.
+/// A secondary IPv4 address that this host leases for one second at a time.
 ///
-/// It is given to the interface with a lifetime that is renewed, so it goes with the process. The
-/// segment is told by gratuitous ARP (RFC 5227, §3), which replaces what others remember.
+/// The kernel removes the address unless it is renewed, so it disappears if the process dies.
+/// Gratuitous ARP (RFC 5227, §3) updates the ARP caches of the other hosts on the segment.
 ///
 /// Source: rtnetlink(7), packet(7). Needs CAP_NET_ADMIN and CAP_NET_RAW.
 package struct InterfaceAddress: Sendable {
-    /// Why the system refuses: the error's number.
+    /// The `errno` value with which the kernel refused a request.
     package struct Refused: Error {
-        /// As in `errno`.
         package let code: CInt
     }
 
-    /// The least that the system knows.
+    /// The shortest lifetime that the kernel supports.
     private static let lifetimeSeconds: UInt32 = 1
 
     private let bytes: [UInt8]
     private let index: UInt32
     private let hardware: [UInt8]
 
-    /// Finds the interface in whose network an address is; nil where there is none.
+    /// Finds the interface whose network contains the address; nil if there is none.
     package init?(_ address: IPAddress) {
         guard address.bytes.count == 4 else { return nil }
         let device = ((try? System.enumerateDevices()) ?? []).first { device in
@@ -49,19 +48,19 @@ package struct InterfaceAddress: Sendable {
         (bytes, self.index, self.hardware) = (address.bytes, index, hardware)
     }
 
-    /// Gives the address to the interface for a second more.
+    /// Adds the address to the interface, or renews it for another second.
     package func renew() throws(Refused) {
         // NLM_F_CREATE and NLM_F_REPLACE.
         try ask(type: 20, flags: 0x400 | 0x100, seconds: Self.lifetimeSeconds)
     }
 
-    /// Takes it away at once.
+    /// Removes the address immediately.
     package func drop() throws(Refused) { try ask(type: 21, flags: 0, seconds: nil) }
 
-    /// A request of rtnetlink: RTM_NEWADDR is 20, RTM_DELADDR 21.
+    /// Sends an rtnetlink request of type RTM_NEWADDR (20) or RTM_DELADDR (21).
     private func ask(type: UInt16, flags: UInt16, seconds: UInt32?) throws(Refused) {
         var body = WireWriter()
-        // An address of its own, which makes no route (RT_SCOPE_UNIVERSE).
+        // The `ifaddrmsg` has a /32 prefix, which adds no subnet route, and RT_SCOPE_UNIVERSE.
         for byte in [UInt8(AF_INET), 32, 0, 0] { body.u8(byte) }
         body.u32(index)
         // IFA_LOCAL and IFA_ADDRESS.
@@ -71,7 +70,7 @@ package struct InterfaceAddress: Sendable {
             body.append(bytes)
         }
         if let seconds {
-            // IFA_CACHEINFO: preferred, valid, and two times that the system fills in.
+            // IFA_CACHEINFO: the preferred and valid lifetimes, and two kernel timestamps.
             body.u16(20)
             body.u16(6)
             for number in [seconds, seconds, 0, 0] { body.u32(number) }
@@ -88,7 +87,7 @@ package struct InterfaceAddress: Sendable {
         if code != 0 { throw Refused(code: code) }
     }
 
-    /// - Returns: the error's number that the system answers with; 0 for none.
+    /// - Returns: the `errno` value of the kernel's response; 0 for success.
     private static func exchange(_ message: [UInt8]) -> CInt {
         let kind = CInt(SOCK_RAW.rawValue) | CInt(SOCK_CLOEXEC.rawValue)
         let descriptor = socket(AF_NETLINK, kind, 0)
@@ -104,14 +103,14 @@ package struct InterfaceAddress: Sendable {
         return (try? reader.u32()).map { -CInt(bitPattern: $0) } ?? EIO
     }
 
-    /// Tells the segment that the address is here now.
+    /// Broadcasts gratuitous ARP for the address.
     package func announce() {
         let descriptor = socket(
             AF_PACKET, CInt(SOCK_RAW.rawValue) | CInt(SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return }
         defer { close(descriptor) }
         let everybody = [UInt8](repeating: 0xff, count: 6)
-        // Some listen to questions alone, some to answers.
+        // Some hosts learn only from ARP requests (1), and others from replies (2).
         for operation: UInt8 in [1, 2] {
             let frame: [UInt8] =
                 everybody + hardware + [8, 6] + [0, 1, 8, 0, 6, 4, 0, operation] + hardware + bytes
@@ -120,7 +119,7 @@ package struct InterfaceAddress: Sendable {
         }
     }
 
-    /// A `sockaddr_ll` is family, protocol in the order of networks, interface, and the receiver.
+    /// Builds a `sockaddr_ll`: family, big-endian protocol, interface index and address length.
     private static func send(_ frame: [UInt8], _ descriptor: CInt, index: UInt32) {
         withUnsafeTemporaryAllocation(byteCount: 20, alignment: 4) { address in
             address.initializeMemory(as: UInt8.self, repeating: 0)

@@ -8,17 +8,17 @@ internal import NIOPosix
     internal import Glibc
 #endif
 
-/// Tells when an interface or an address of this host comes or goes.
+/// Reports when a network interface or an address of this host is added, changed or removed.
 ///
-/// Source: rtnetlink(7). What a message says is not read: whoever listens looks for himself.
+/// It listens to rtnetlink(7) but does not parse the messages: the caller rereads the interfaces.
 package enum InterfaceMonitor {
     private static let addressByteCount = 12
     /// Links, IPv4 addresses, IPv6 addresses (RTMGRP_LINK, …_IPV4_IFADDR, …_IPV6_IFADDR).
     private static let groups: UInt32 = 0x1 | 0x10 | 0x100
 
-    /// Begins to watch.
+    /// Starts monitoring.
     ///
-    /// - Returns: what to close; nil where the system has no such socket.
+    /// - Returns: the channel, to be closed when done; nil if netlink is unavailable.
     package static func watch(
         group: any EventLoopGroup, changed: @escaping @Sendable () -> Void
     ) async -> (any Channel)? {
@@ -36,7 +36,7 @@ package enum InterfaceMonitor {
         }.takingOwnershipOfDescriptor(input: descriptor).get()
     }
 
-    /// Binds to the groups: a `sockaddr_nl` is family, padding, port, groups.
+    /// Subscribes to the groups. A `sockaddr_nl` consists of family, padding, port and groups.
     private static func join(_ descriptor: CInt) -> Bool {
         withUnsafeTemporaryAllocation(byteCount: addressByteCount, alignment: 4) { bytes in
             bytes.initializeMemory(as: UInt8.self, repeating: 0)
@@ -56,7 +56,7 @@ package enum InterfaceMonitor {
 
         func channelRead(context: ChannelHandlerContext, data: NIOAny) { changed() }
 
-        /// A full socket buffer is a change too.
+        /// An overflow of the socket buffer means that changes were missed.
         func errorCaught(context: ChannelHandlerContext, error: any Error) { changed() }
     }
 }

@@ -5,22 +5,20 @@ package import MeshLink
 package import MeshTrust
 package import NIOCore
 
-/// What a connection tells its owner; called on the connection's event loop.
+/// The events of a connection. They are called on its event loop.
 package struct LinkCallbacks: Sendable {
-    /// The peer has proven who it is.
+    /// The handshake has authenticated the peer.
     package var established: @Sendable (LinkConnection, LinkMachine.Peer) -> Void
-    /// The peer said something.
     package var message: @Sendable (LinkConnection, [UInt8]) -> Void
-    /// The connection ended; the error is nil where it ended in good order.
+    /// The connection has closed, with a protocol error if there was one, and a readable reason.
     package var closed: @Sendable (LinkConnection, LinkError?, String) -> Void
-    /// The peer has sent a root document that goes on where this node's ends.
+    /// The peer has sent a successor of this node's root document, the mesh's trust anchor.
     package var newRoot: @Sendable (RootDocument) -> Void
     /// A transfer advanced, whether or not a message was completed. At most twice a second.
     package var progress: @Sendable (LinkConnection) -> Void = { _ in }
     /// Whether an outgoing message has a file chunk, which yields on a multiplexed link.
     package var hasFileChunk: @Sendable ([UInt8]) -> Bool = { _ in false }
 
-    /// Sets those without a default.
     package init(
         established: @escaping @Sendable (LinkConnection, LinkMachine.Peer) -> Void,
         message: @escaping @Sendable (LinkConnection, [UInt8]) -> Void,
@@ -34,9 +32,9 @@ package struct LinkCallbacks: Sendable {
     }
 }
 
-/// One connection, to talk to from any thread.
+/// A thread-safe handle for one connection to a peer.
 package final class LinkConnection: Sendable {
-    /// Limits of a connection that the peer can feel.
+    /// The timeouts and memory limits that are enforced on a peer.
     package struct Limits: Sendable {
         /// How long each step of the handshake may take, plus an allowance for the round trip.
         package var handshake = TimeAmount.seconds(5)
@@ -46,19 +44,16 @@ package final class LinkConnection: Sendable {
         package var rootDownloads = 8
         /// How long bytes may wait for a peer that does not read.
         package var write = TimeAmount.seconds(30)
-        /// Bytes that may wait for a peer.
+        /// The maximum number of bytes queued for one peer.
         package var bytesWaiting = 16 << 20
-        /// Bytes that may wait for all peers together, beyond which one may have no more than
-        /// `bytesLeast`.
+        /// When the queues of all peers exceed this, each is limited to `bytesUnderPressure`.
         package var bytesOfAll = 256 << 20
-        /// See `bytesOfAll`.
         package var bytesLeast = 2 << 20
 
-        /// The defaults.
         package init() {}
     }
 
-    /// The number that the owner gave it.
+    /// Identifies the connection within its `LinkPort`.
     package let number: UInt64
     /// The other end, `host:port`; nil behind a proxy.
     package let remote: SocketAddress?
@@ -86,7 +81,7 @@ package final class LinkConnection: Sendable {
         channel.triggerUserOutboundEvent(LinkHandler.Outgoing.close, promise: nil)
     }
 
-    /// Closes at once; what has not gone out yet never will.
+    /// Closes immediately, and discards unsent data.
     package func abort() {
         channel.triggerUserOutboundEvent(LinkHandler.Outgoing.abort, promise: nil)
     }

@@ -24,8 +24,9 @@ final class SharedBuffers: Sendable {
     }
 }
 
-/// Runs one `LinkMachine` on a TCP connection: a channel handler, since async channels cost six
-/// times more.
+/// Runs one `LinkMachine` on a TCP connection, and enforces its timeouts and memory limits.
+///
+/// It is a channel handler because NIO's async channels cost six times as much.
 final class LinkHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = Never
@@ -100,7 +101,7 @@ final class LinkHandler: ChannelDuplexHandler {
         expect(within: limits.handshake + allowance, context)
     }
 
-    /// The connection ends where the peer is not done by then.
+    /// Replaces the deadline after which the handshake times out.
     private func expect(within time: TimeAmount, _ context: ChannelHandlerContext) {
         deadline?.cancel()
         let loopBound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
@@ -195,7 +196,8 @@ final class LinkHandler: ChannelDuplexHandler {
         }
     }
 
-    /// Bounds the memory of unverified lists. Dials are exempt, so callers cannot block a rotation.
+    /// Bounds the memory of unverified root documents. Outgoing connections are exempt, so that
+    /// incoming ones cannot block a key rotation.
     private func reserveRootDownload() -> Bool {
         guard dialled == nil else { return true }
         return shared.rootDownloads.withLock { [number, limits] downloads in
@@ -316,7 +318,7 @@ final class LinkHandler: ChannelDuplexHandler {
         _ = accountForQueue()
     }
 
-    /// Closes behind everything that was written before.
+    /// Closes after all earlier writes have been flushed.
     private func close(_ context: ChannelHandlerContext) {
         retireMultiplexer()
         let loopBound = NIOLoopBound(context, eventLoop: context.eventLoop)
@@ -338,7 +340,7 @@ final class LinkHandler: ChannelDuplexHandler {
     private func write(_ bytes: [UInt8], _ context: ChannelHandlerContext) {
         if bytes.isEmpty { return }
         if bytesWaiting == bytesQueued { lastDrain = .now() }
-        // A peer that does not read is cut off by bytes and by time.
+        // A peer that stops reading is disconnected at a byte limit or a time limit.
         guard reserve(bytes.count), .now() - lastDrain <= limits.write else {
             shared.add(-bytes.count)
             return dropSlowReader(context)

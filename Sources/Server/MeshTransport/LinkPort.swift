@@ -8,21 +8,22 @@ package import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// Listens for links and dials them: connections and bytes, nothing of protocols.
+/// Accepts and dials the TCP connections between servers.
+///
+/// Each connection gets a `LinkHandler`, which runs the handshake and passes decrypted messages to
+/// the callbacks without interpreting them. The number of unauthenticated incoming connections is
+/// bounded, and so is the memory queued for peers.
 package final class LinkPort: Sendable {
-    /// What outsiders may ask of the port.
     package struct Limits: Sendable {
-        /// Connections that have not proven who they are, in all.
+        /// The maximum number of incoming connections that are not yet authenticated.
         package var halfOpen = 64
         /// How many of them may receive a root document without counting towards `halfOpen`.
         /// Otherwise a few slow sites would keep all others out after a key rotation.
         package var rootTransfers = 512
         /// The shortest connect timeout; see `DialHistory`.
         package var dial = TimeAmount.seconds(2)
-        /// Limits of one connection.
         package var connection = LinkConnection.Limits()
 
-        /// The defaults.
         package init() {}
     }
 
@@ -59,12 +60,12 @@ package final class LinkPort: Sendable {
     private let proxy: LinkProxy?
     private let dialler: Dialler
     private let routes: RouteFinder
-    /// What packs messages: one for all links of a thread.
+    /// All links of a thread share one compression context.
     private static let codecs = ThreadSpecificVariable<NIOLoopBoundBox<Zstd>>()
 
-    /// Makes a port; nothing is opened yet.
+    /// Creates a port without opening a socket.
     ///
-    /// - Parameter packs: whether messages between sites are made smaller.
+    /// - Parameter compresses: whether messages between sites are compressed.
     package init(
         group: any EventLoopGroup, identity: LinkIdentity, callbacks: LinkCallbacks,
         packs: Bool = false, proxy: LinkProxy? = nil, addresses: AddressStorage = AddressStorage(),
@@ -83,12 +84,12 @@ package final class LinkPort: Sendable {
         self.limits = limits
     }
 
-    /// Connections that were refused because too many had not proven who they are.
+    /// How many connections were refused or evicted because of the `halfOpen` limit.
     package var refused: UInt64 { state.withLock { $0.refused } }
 
-    /// Opens the listening socket, and one more for IPv6 where the host is every address.
+    /// Opens the listening socket, and a second one for IPv6 if the host is the wildcard address.
     ///
-    /// - Returns: the channels; the local address of the first names the port that was taken.
+    /// - Returns: the channels. The local address of the first has the port that was bound.
     package func listen(host: String, port: Int) async throws -> [any Channel] {
         let first = try await bind(host, port)
         guard host == ListenHost.every, let taken = first.localAddress?.port,
@@ -117,10 +118,10 @@ package final class LinkPort: Sendable {
         return try await bootstrap.bind(to: try ListenHost.address(host, port: port)).get()
     }
 
-    /// Dials an address, and returns once the link is established. The callbacks hear nothing of a
-    /// dial that fails.
+    /// Dials an address, and returns once the link is established. A failure is thrown, and is not
+    /// reported to the callbacks.
     ///
-    /// - Parameter known: the address, where its host is not a name.
+    /// - Parameter known: the socket address, if the host is an IP literal.
     package func dial(_ address: Address, known: SocketAddress?, avoiding avoided: Set<NodeID> = [])
         async throws(DialError)
     {
@@ -234,7 +235,7 @@ package final class LinkPort: Sendable {
         return codec
     }
 
-    /// The owner's callbacks, with a count kept of those who have not proven who they are.
+    /// Wraps the owner's callbacks so that an established link frees its handshake slot.
     private func tracked() -> LinkCallbacks {
         var tracked: LinkCallbacks = callbacks
         tracked.established = { connection, peer in

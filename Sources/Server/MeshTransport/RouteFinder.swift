@@ -5,7 +5,7 @@ package import MeshLink
 internal import NIOCore
 internal import Synchronization
 
-/// The last working addresses of names at the start, and where to save them.
+/// The saved addresses at which DNS names last worked, and a callback that saves changes.
 package struct AddressStorage: Sendable {
     let initial: AddressCache
     let save: @Sendable (AddressCache) -> Void
@@ -27,7 +27,7 @@ struct Route: Sendable {
     let key: Address
 }
 
-/// Tries what DNS says about a name, and then the addresses at which the name last worked.
+/// Dials the addresses that a name resolves to, and then those at which it last worked.
 final class RouteFinder: Sendable {
     /// Establishes a link, and returns the address that it connected to.
     typealias Attempt = @Sendable (Route) async throws(DialError) -> Address?

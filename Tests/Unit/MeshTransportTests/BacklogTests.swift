@@ -4,12 +4,12 @@
 import MeshEngine
 import Testing
 
-@Suite struct `A backlog` {
+@Suite struct `The backlog of received messages` {
     private func took(_ backlog: inout Backlog, _ byteCount: Int, _ link: UInt64) -> Bool {
         backlog.add(byteCount, of: LinkID(link))
     }
 
-    @Test func `takes so many messages and bytes of one link`() {
+    @Test func `limits the messages and bytes of each link`() {
         var backlog = Backlog()
         for _ in 0..<Backlog.messagesMax { #expect(took(&backlog, 1, 1)) }
         #expect(!took(&backlog, 1, 1))
@@ -21,7 +21,7 @@ import Testing
         #expect(took(&backlog, Backlog.bytesMax, 2))
     }
 
-    @Test func `leaves each link a little once all together have much`() {
+    @Test func `lowers each link's limit when the total limit is reached`() {
         var backlog = Backlog()
         let full = UInt64(Backlog.bytesOfAll / Backlog.bytesMax)
         for link in 0..<full { #expect(took(&backlog, Backlog.bytesMax, link)) }

@@ -12,7 +12,7 @@ import MeshTrust
 import Testing
 
 @Suite struct `A program that embeds a node` {
-    @Test func `writes, reads and deletes, and is told in words what is not possible`() async throws
+    @Test func `writes, reads and deletes, and gets a MeshError for invalid writes`() async throws
     {
         let mesh = try TestMesh()
         let key = TestMesh.key(5, 5)

@@ -8,9 +8,10 @@ import Testing
 
 @testable import Mesh
 
+/// An inquiry is a request from an operator that is delivered to a server through the store.
 @Suite struct InquiryTests {
     @Test(arguments: [Inquiry.Topic.releaseRights, .rights])
-    func `only a release expires, after five minutes`(topic: Inquiry.Topic) async throws {
+    func `only a release of rights expires, after five minutes`(topic: Inquiry.Topic) async throws {
         let mesh = try TestMesh()
         let centre = mesh.identity("c", site: "hq", central: true)
         let store: Store = try mesh.store(centre)

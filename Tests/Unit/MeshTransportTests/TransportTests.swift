@@ -21,7 +21,7 @@ extension DataDirectory.Identity {
     }
 }
 
-/// What a port told its owner.
+/// Records the callbacks of a port.
 private final class Told: Sendable {
     let connection = Mutex<LinkConnection?>(nil)
     let reason = Mutex<String?>(nil)
@@ -35,7 +35,7 @@ private final class Told: Sendable {
     }
 }
 
-/// A peer with a valid certificate that proves who it is, and from then on reads nothing.
+/// A peer that completes the handshake with a valid certificate, and then stops reading.
 private final class DeafPeer: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     private var machine: LinkMachine
@@ -68,7 +68,7 @@ private final class DeafPeer: ChannelInboundHandler {
 
 @Suite struct `A peer` {
     @Test(.timeLimit(.minutes(10)))
-    func `that is slow to take a root document keeps no other from it`() async throws {
+    func `that downloads the root document slowly does not block others`() async throws {
         let (mesh, group) = (try TestMesh(), MultiThreadedEventLoopGroup.singleton)
         let own = mesh.identity("a")
         let root = try mesh.rotated(honours: (0..<40_000).map { Blake2b.hash(Array("\($0)".utf8)) })
@@ -105,7 +105,7 @@ private final class DeafPeer: ChannelInboundHandler {
         try await listener.close().get()
     }
 
-    @Test func `that never reads is closed when its share of memory is used`() async throws {
+    @Test func `that never reads is disconnected at its memory limit`() async throws {
         let mesh = try TestMesh()
         let told = Told()
         let group = MultiThreadedEventLoopGroup.singleton
@@ -139,10 +139,10 @@ private final class DeafPeer: ChannelInboundHandler {
     }
 }
 
-@Suite struct `A port for datagrams` {
+@Suite struct `A datagram port` {
     // The limit includes the wait for a thread, which the other tests can hold for minutes.
     @Test(.timeLimit(.minutes(10)))
-    func `goes on sending after a datagram that the system refuses`() async throws {
+    func `keeps sending after a send error`() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let (heard, told) = AsyncStream.makeStream(of: [UInt8].self)
         let sender = try await DatagramPort.open(group: group, host: "127.0.0.1", port: 0) { _, _ in
@@ -154,7 +154,7 @@ private final class DeafPeer: ChannelInboundHandler {
             }
         }.bind(host: "127.0.0.1", port: 0).get()
         let other = try #require(receiver.localAddress?.port)
-        // Broadcast wants a permission of its own; a network that is gone fails in the same way.
+        // A broadcast fails without SO_BROADCAST, which stands in for an unreachable network.
         sender.send([1], to: try SocketAddress(ipAddress: "255.255.255.255", port: other))
         sender.send([2], to: try SocketAddress(ipAddress: "::1", port: other))
         #expect(sender.unsent == 2)
@@ -169,28 +169,28 @@ private final class DeafPeer: ChannelInboundHandler {
 
 @Suite struct `A beacon's source` {
     @Test(arguments: ["224.0.0.1", "239.255.73.74", "255.255.255.255", "0.0.0.0", "ff02::1"])
-    func `that no host can have is never dialled`(source: String) throws {
+    func `is never dialled unless it is a unicast address`(source: String) throws {
         let address = try SocketAddress(ipAddress: source, port: 7375)
         #expect(HostPort.dialable(address, port: 7374) == nil)
     }
 
-    @Test func `is local only where an interface of the mesh has its network`() throws {
-        // No host has an address of the network for documentation (RFC 5737).
+    @Test func `is local only if it is in the network of an interface`() throws {
+        // No host has an address in the documentation ranges (RFC 5737).
         let places = ["203.0.113.7", "2001:db8::7", "fe80::1", "127.0.0.1"].map { text in
             (try? SocketAddress(ipAddress: text, port: 1)).flatMap(BeaconPort.interface)
         }
-        // A local address of IPv6 says nothing without its interface.
+        // A link-local IPv6 address without a scope ID matches no interface.
         #expect(places == [nil, nil, nil, "lo"])
     }
 
-    @Test func `is dialled at the port that the beacon tells`() throws {
+    @Test func `is dialled at the port named in the beacon`() throws {
         let address = try SocketAddress(ipAddress: "192.0.2.7", port: 7375)
         #expect(HostPort.dialable(address, port: 9) == "192.0.2.7:9")
     }
 }
 
-@Suite struct `What discovery refused` {
-    @Test func `is shown for ten minutes after the last time`() {
+@Suite struct `The log of rejected peers` {
+    @Test func `keeps an entry for ten minutes after its last rejection`() {
         var log = DiscoveryLog()
         let begin = Instant(nanoseconds: 0)
         log.refuse("10.0.0.1", "wrong_mesh", reason: "another secret", at: begin)
@@ -203,7 +203,7 @@ private final class DeafPeer: ChannelInboundHandler {
         #expect(log.strangers.isEmpty)
     }
 
-    @Test func `keeps what happened often when it is full of what happened once`() {
+    @Test func `keeps repeated rejections when single ones overflow it`() {
         var log = DiscoveryLog()
         let now = Instant(nanoseconds: 0)
         for _ in 0..<2 { log.refuse("often", "wrong_mesh", reason: "another secret", at: now) }
@@ -217,14 +217,14 @@ private final class DeafPeer: ChannelInboundHandler {
 }
 
 @Suite struct `A flood of beacons` {
-    @Test func `costs arithmetic for 500 of them in a second`() {
+    @Test func `is limited to 500 authentications per second`() {
         var budget = Budget(perSecond: 500)
         let begin = ContinuousClock.now
         var taken = 0
         for index in 0..<100_000 where budget.take(at: begin + .microseconds(100 * index)) {
             taken += 1
         }
-        // Ten seconds of 10,000 each: the first second's store, and what came in since.
+        // Ten seconds allow the initial burst of 500, plus 500 for each second.
         #expect((5_000...5_510).contains(taken))
     }
 }
