@@ -12,21 +12,21 @@ package enum LinkSpecification {
     package static let versions: ClosedRange<UInt8> = 1...4
     /// The first version whose servers apply signed changes of groups and seeds.
     package static let fleetChangesVersion: UInt8 = 3
-    /// The first version that accepts more than `Honours.legacyCountMax` retained signatures.
+    /// The first version that accepts a root document with more than `legacyCountMax` allowlisted
+    /// signatures.
     package static let largeRootVersion: UInt8 = 4
-    /// Bytes before the handshake: magic, versions, epoch of the mesh secret, what the end offers.
+    /// The preamble has the magic, the version range, the mesh secret's epoch and feature flags.
     package static let preambleByteCount = 12
-    /// Longest handshake message, in bytes.
     package static let handshakeBytesMax = 4096
-    /// Longest sealed frame, in bytes.
+    /// The size limit of an encrypted frame.
     package static let frameBytesMax = 65_535
-    /// Longest plaintext of a frame: its seal and its flag byte taken off.
+    /// A frame's payload excludes its authentication tag and its flag byte.
     package static let fragmentBytesMax = frameBytesMax - 16 - 1
-    /// Longest message, over all its frames, in bytes.
+    /// The size limit of a message, over all its frames.
     package static let messageBytesMax = 1 << 20
-    /// The extension of a handshake's payload that tells of the root document.
+    /// The type of the handshake extension that describes the sender's root document.
     package static let rootTag: UInt8 = 1
-    /// Frames after which a direction changes its key.
+    /// Each direction rekeys after this many frames.
     package static let framesPerKey: UInt64 = 1 << 16
 }
 
@@ -36,9 +36,8 @@ package enum LinkError: Error, Hashable {
     case notAPeer
     /// The dialled address belongs to a web server, such as a captive portal.
     case webServer
-    /// No version in common.
     case noCommonVersion(UInt8, UInt8)
-    /// The peer's mesh secret is of an epoch that is not known here.
+    /// This node lacks the peer's version of the mesh secret.
     case unknownEpoch(UInt32)
     /// The handshake failed: another mesh, or another secret.
     case handshake(NoiseError)
@@ -46,36 +45,32 @@ package enum LinkError: Error, Hashable {
     case closedEarly
     /// The dialled server sent its preamble, and closed instead of answering the handshake.
     case turnedAway
-    /// The peer's certificate was refused.
     case certificate(String)
-    /// The peer's certificate is for another link key than the one it proved.
+    /// The peer's certificate does not name the key that it used in the handshake.
     case keyMismatch
-    /// This node itself.
+    /// The dial reached this node itself.
     case selfConnect
     /// The dial reached a server that it was to avoid.
     case alreadyLinked(NodeID)
-    /// The peer has an older root document; it was sent the newer one, and links again by it.
+    /// The peer had an older root document and was sent the newer one. It will reconnect.
     case rootIsOlder(UInt32)
-    /// The peer's newer root document was taken; the node links again by it.
+    /// This node accepted the peer's newer root document, and will reconnect.
     case rootWasTaken(UInt32)
-    /// The peer's root document does not follow from this node's.
+    /// The peer's root document is invalid, or is not a successor of this node's.
     case root(String)
     /// The peer's program cannot read this server's retained-signature list.
     case rootTooLarge(peer: String, program: String)
-    /// A length outside its limits.
     case badLength(Int)
-    /// A frame that is not authentic, in order and once.
+    /// A frame was corrupt, replayed or out of order.
     case badFrame
-    /// A packed message that cannot be unpacked, or may not be packed.
+    /// A compressed message is corrupt, or is of a type that must not be compressed.
     case badPacking
-    /// A message that is not one.
     case badMessage(WireError)
-    /// A message that may not come now.
+    /// A message is not allowed in the current state.
     case unexpected(String)
 }
 
 extension LinkError: CustomStringConvertible {
-    /// What happened, for a person.
     package var description: String {
         switch self {
         case .notAPeer: "the remote end does not speak the mesh protocol"
@@ -111,7 +106,7 @@ extension LinkError: CustomStringConvertible {
         }
     }
 
-    /// Whether nothing is wrong: one end had an older root document, and both link again.
+    /// Whether the connection ended only because a newer root document was transferred.
     package var isOfRoot: Bool {
         switch self {
         case .rootIsOlder, .rootWasTaken: true
@@ -119,7 +114,6 @@ extension LinkError: CustomStringConvertible {
         }
     }
 
-    /// The counter's label.
     package var code: Code {
         switch self {
         case .notAPeer, .webServer: .notAPeer
@@ -141,7 +135,7 @@ extension LinkError: CustomStringConvertible {
         }
     }
 
-    /// The kinds of errors, as they are counted.
+    /// The labels under which errors are counted in metrics.
     package enum Code: String, CaseIterable, Sendable {
         case notAPeer = "not_a_peer"
         case noCommonVersion = "no_common_version"
@@ -162,20 +156,18 @@ extension LinkError: CustomStringConvertible {
     }
 }
 
-/// What a node shows and checks when it links.
+/// The credentials that a node presents and verifies in a handshake.
 package struct LinkIdentity: Sendable {
-    /// The certificate shown to the peer.
     package let certificate: Certificate
     /// The key that the certificate names.
     package let key: AgreementKey
-    /// The mesh's root, by which the peer's certificate is judged.
+    /// The mesh's trust anchor, against which the peer's certificate is validated.
     package let root: RootDocument
-    /// The mesh's shared secret, in its last epochs.
+    /// The recent epochs of the mesh secret, which is the handshake's pre-shared key.
     package let secrets: MeshSecrets
     /// The program's version, shown to operators.
     package let version: String
 
-    /// Joins the pieces.
     package init(
         certificate: Certificate, key: AgreementKey, root: RootDocument, secrets: MeshSecrets,
         version: String

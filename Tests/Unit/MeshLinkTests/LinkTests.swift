@@ -36,7 +36,7 @@ struct VectorFile {
 }
 
 @Suite struct `The handshake` {
-    @Test func `gives the bytes that an independent implementation gives`() throws {
+    @Test func `matches the test vector of an independent implementation`() throws {
         let vector = try VectorFile("xxpsk0.txt")
         let psk = try #require(Bytes32(try vector.bytes("psk")))
         let prologue = try vector.bytes("prologue")
@@ -58,7 +58,7 @@ struct VectorFile {
     }
 }
 
-/// Two ends of a link, with whatever lies between.
+/// Both ends of a link, connected in memory.
 struct Pair: ~Copyable {
     var dialler: LinkMachine
     var listener: LinkMachine
@@ -100,7 +100,7 @@ struct Pair: ~Copyable {
             versions: versions.listener)
     }
 
-    /// Carries bytes both ways until nothing moves, changing them on the way if asked.
+    /// Delivers bytes in both directions until none are left. `change` can modify them in transit.
     mutating func run(change: (_ number: Int, _ bytes: inout [UInt8]) -> Void = { _, _ in })
         throws(LinkError)
     {
@@ -147,7 +147,7 @@ struct Pair: ~Copyable {
 }
 
 @Suite struct `A link` {
-    @Test func `stands when both ends are of one mesh`() throws {
+    @Test func `is established between two servers of one mesh`() throws {
         var pair = Pair(try TestMesh())
         try pair.run()
         #expect(pair.established == 2)
@@ -165,7 +165,7 @@ struct Pair: ~Copyable {
         }
     }
 
-    @Test func `goes on through a change of key`() throws {
+    @Test func `keeps working after a rekey`() throws {
         var pair = Pair(try TestMesh())
         try pair.run()
         for number in 0..<(LinkSpecification.framesPerKey + 3) {
@@ -205,17 +205,17 @@ struct Pair: ~Copyable {
         #expect(throws: LinkError.handshake(.notAuthentic)) { try pair.run() }
     }
 
-    @Test func `with a secret of another epoch says so`() throws {
+    @Test func `reports an unknown epoch of the mesh secret`() throws {
         var pair = Pair(try TestMesh(), secret: MeshSecret(epoch: 9, value: TestMesh.bytes(66, 6)))
         #expect(throws: LinkError.unknownEpoch(1)) { try pair.run() }
     }
 
-    @Test func `with oneself is recognised`() throws {
+    @Test func `to the server itself is refused`() throws {
         var pair = Pair(try TestMesh(), same: true)
         #expect(throws: LinkError.selfConnect) { try pair.run() }
     }
 
-    @Test func `with a stolen certificate fails for want of its key`() throws {
+    @Test func `fails with a stolen certificate but the wrong key`() throws {
         var pair = Pair(try TestMesh(), wrongKey: true)
         #expect(throws: LinkError.keyMismatch) { try pair.run() }
     }
@@ -275,7 +275,7 @@ struct Pair: ~Copyable {
         }
     }
 
-    @Test func `takes a frame however it is cut`() throws {
+    @Test func `accepts a frame that arrives byte by byte`() throws {
         var pair = Pair(try TestMesh())
         try pair.run()
         let sealed = try pair.dialler.seal([1, 2, 3])
@@ -284,12 +284,12 @@ struct Pair: ~Copyable {
         #expect(messages == 1)
     }
 
-    @Test func `takes and gives no message before both have proven who they are`() throws {
+    @Test func `neither sends nor accepts a message before the handshake`() throws {
         var pair = Pair(try TestMesh())
         #expect(throws: LinkError.unexpected("a message before the handshake")) {
             _ = try pair.dialler.seal([1])
         }
-        // A frame that comes where the handshake should go on is no part of it.
+        // A data frame is rejected where a handshake message is expected.
         let frame: [UInt8] = [0, 64] + [UInt8](repeating: 7, count: 64)
         let opening = pair.dialler.opening()
         #expect(throws: LinkError.self) {
@@ -305,7 +305,7 @@ struct Pair: ~Copyable {
         .syncPlease, .commits([9]), .credit(5), .certificate([1]), .wantCertificate(.zero),
         .datagramKey(.zero), .rumours([0]), .clock(9),
     ])
-    func `is read as it was written`(message: LinkMessage) throws {
+    func `round-trips through its encoding`(message: LinkMessage) throws {
         #expect(try LinkMessage(decoding: message.encoded) == message)
     }
 
@@ -320,12 +320,12 @@ struct Pair: ~Copyable {
         }
     }
 
-    @Test func `of an unknown even type is skipped, of an odd one closes`() throws {
+    @Test func `of an unknown type is skipped if the type is even, and refused if odd`() throws {
         #expect(try LinkMessage(decoding: [200, 1, 2, 3]) == .unknown(200))
         #expect(throws: WireError.invalid("message type 201")) { try LinkMessage(decoding: [201]) }
     }
 
-    @Test func `is refused empty, cut off or with bytes after its end`() {
+    @Test func `is refused if it is empty, truncated or has trailing bytes`() {
         #expect(throws: WireError.self) { try LinkMessage(decoding: []) }
         #expect(throws: WireError.self) { try LinkMessage(decoding: [1, 2, 3]) }
         #expect(throws: WireError.trailing(1)) { try LinkMessage(decoding: [5, 0]) }

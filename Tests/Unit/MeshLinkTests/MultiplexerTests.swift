@@ -16,7 +16,7 @@ private func records(_ namespace: String, _ body: [UInt8]) -> [UInt8] {
     return LinkMessage.commits(writer.bytes + body).encoded
 }
 
-/// Two multiplexers on a line with an unlimited queue, in virtual time.
+/// Two multiplexers on a rate-limited link with an unlimited queue, in virtual time.
 private final class Line {
     var sender: Multiplexer
     var receiver: Multiplexer
@@ -73,7 +73,7 @@ private final class Line {
     }
 
     @Test(arguments: [4000, 8000, 32_000])
-    func `fills the line without letting its queue grow`(rate: Int) throws {
+    func `saturates the link without letting its queue grow`(rate: Int) throws {
         let line = Line(bytesPerSecond: rate)
         let backlog = records("backlog", noise(rate * 10))
         for _ in 0..<20 { line.sender.send(backlog) }
@@ -94,7 +94,7 @@ private final class Line {
     }
 
     @Test(arguments: [true, false])
-    func `finishes a changing message across short links only by resuming`(resumes: Bool) throws {
+    func `delivers a large message over short-lived links only by resuming`(resumes: Bool) throws {
         let body = noise(300_000)
         var retained = RetainedBlocks()
         var hasArrived = false

@@ -35,7 +35,7 @@ import Testing
 }
 
 @Suite struct `A failed dial` {
-    @Test func `is blamed on the name only if that says more than the fallback`() {
+    @Test func `reports the first attempt's stage only if that is conclusive`() {
         let cases: [(first: DialError.Stage, isCentral: Bool, isKept: Bool)] = [
             (.lookup(isTemporary: true), false, false), (.lookup(isTemporary: false), false, true),
             (.handshake(.webServer), false, true), (.handshake(nil), false, false),

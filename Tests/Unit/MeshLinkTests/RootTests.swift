@@ -8,8 +8,10 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// The root document is the mesh's trust anchor. A key rotation creates a new version, with an
+/// allowlist of the signatures by retired keys that remain valid.
 @Suite struct `A link between two versions of the root document` {
-    /// The list on which both ends' certificates stand.
+    /// The allowlist entries that keep both ends' certificates valid.
     private func listed(_ mesh: TestMesh) -> [Digest] {
         let other = TestMesh.copy(of: mesh)
         return [other.identity("a"), other.identity("b", site: "s2")].map {
@@ -18,7 +20,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `gives the newer to whoever has the older, and is none`(dialled: Bool) throws {
+    func `transfers the newer document instead of being established`(dialled: Bool) throws {
         let mesh = try TestMesh()
         let new = try mesh.rotated(enrol: [TestMesh.key(90, 1)])
         var pair = Pair(mesh, roots: dialled ? (mesh.root, new) : (new, mesh.root))
@@ -35,7 +37,7 @@ import Testing
     }
 
     @Test(arguments: [(16_384, 3), (40_000, 4)] as [(Int, UInt8)])
-    func `carries a long list to a peer that can read it`(count: Int, wire: UInt8) throws {
+    func `sends a long allowlist to a peer that supports it`(count: Int, wire: UInt8) throws {
         let (mesh, list) = (try TestMesh(), entries(count + 1))
         let new = try mesh.rotated(enrol: [TestMesh.key(90, 1)], honours: list.dropLast())
         var pair = Pair(mesh, roots: (mesh.root, new), versions: (1...wire, 1...4))
@@ -45,7 +47,7 @@ import Testing
         #expect(list.filter { !taken.honours.contains($0) } == [list[count]])
     }
 
-    @Test func `names a peer that is too old for the list`() throws {
+    @Test func `names a peer that is too old for the allowlist`() throws {
         let mesh = try TestMesh()
         let new = try mesh.rotated(
             enrol: [TestMesh.key(90, 1)], honours: listed(mesh) + entries(16_383))
@@ -54,7 +56,7 @@ import Testing
         #expect(pair.ended.listener == .rootTooLarge(peer: "s1/a", program: "9"))
     }
 
-    @Test func `refuses a fork before its list has arrived`() throws {
+    @Test func `refuses a forked document before its allowlist has arrived`() throws {
         let mesh = try TestMesh()
         let fork = try mesh.rotated(enrol: [TestMesh.key(90, 2)]).next(
             created: 1, threshold: 2, roots: mesh.roots.map(\.publicKey.id),
@@ -68,7 +70,7 @@ import Testing
         #expect(byteCount < 80_000)
     }
 
-    @Test func `of the same version is judged by it`() throws {
+    @Test func `validates certificates against the document if both ends have the same`() throws {
         let mesh = try TestMesh()
         let stands = try mesh.rotated(enrol: [TestMesh.key(90, 1)], honours: listed(mesh))
         var pair = Pair(mesh, roots: (stands, stands))
@@ -79,7 +81,7 @@ import Testing
         #expect(throws: LinkError.certificate("\(TrustError.retiredEnrolKey)")) { try pair.run() }
     }
 
-    @Test func `gives the list to a box that has the document alone`() throws {
+    @Test func `sends the allowlist to a peer that has the document without it`() throws {
         let mesh = try TestMesh()
         let whole = try mesh.rotated(enrol: [TestMesh.key(90, 1)], honours: listed(mesh))
         let alone = try RootDocument(decoding: whole.encoded)
@@ -90,7 +92,7 @@ import Testing
         #expect(pair.established == 0)
     }
 
-    @Test func `takes none that does not go on where its own ends`() throws {
+    @Test func `refuses a document that is not a successor of its own`() throws {
         let mesh = try TestMesh()
         let mine = try mesh.rotated(enrol: [TestMesh.key(90, 1)])
         let fork = try mesh.rotated(enrol: [TestMesh.key(90, 2)]).next(
@@ -104,7 +106,7 @@ import Testing
         #expect(pair.taken.dialler == nil)
     }
 
-    @Test func `of one number and other bytes is none`() throws {
+    @Test func `fails if the documents have the same version but differ`() throws {
         let mesh = try TestMesh()
         var pair = Pair(
             mesh,
@@ -117,7 +119,7 @@ import Testing
         }
     }
 
-    @Test func `takes none that was changed on the way`() throws {
+    @Test func `refuses a document that was modified in transit`() throws {
         let mesh = try TestMesh()
         let new = try mesh.rotated(enrol: [TestMesh.key(90, 1)])
         var pair = Pair(mesh, roots: (mesh.root, new))
@@ -128,7 +130,7 @@ import Testing
     }
 }
 
-@Suite struct `A link between two epochs of the mesh's secret` {
+@Suite struct `A link between two epochs of the mesh secret` {
     private let mesh: TestMesh
 
     init() throws { mesh = try TestMesh() }
@@ -143,9 +145,7 @@ import Testing
             })
     }
 
-    /// Runs a handshake.
-    ///
-    /// - Returns: the epoch by which each end says that the link stands.
+    /// Runs a handshake, and returns the epoch that each end reports for the link.
     private func epochs(
         _ dialling: MeshSecrets, _ listening: MeshSecrets, back: Int = 0
     ) throws(LinkError) -> [UInt32] {
@@ -181,7 +181,7 @@ import Testing
         return found
     }
 
-    @Test func `stands by the newest that both know, whoever dials`() throws {
+    @Test func `uses the newest epoch that both have, whichever end dials`() throws {
         let (old, new) = (secrets([]), secrets([(2, 2), (3, 3)]))
         #expect(try epochs(old, new) == [1, 1])
         #expect(try epochs(new, old) == [1, 1])
@@ -189,7 +189,7 @@ import Testing
         #expect(try epochs(secrets([(2, 2)]), new) == [2, 2])
     }
 
-    @Test func `stands by one before where each has another secret of one epoch`() throws {
+    @Test func `falls back to an earlier epoch if the newest secrets differ`() throws {
         let (one, other) = (secrets([(2, 2)]), secrets([(2, 9)]))
         #expect(throws: LinkError.handshake(.notAuthentic)) { try epochs(one, other) }
         let address = try #require(Address(host: "10.0.0.1", port: 7374))

@@ -6,9 +6,7 @@ package import MeshCore
 ///
 /// The text form has one line for each name: `NAME:PORT IP:PORT IP:PORT`.
 package struct AddressCache: Equatable, Sendable {
-    /// Why a text is not a cache.
     package struct FormatError: Error, Equatable, CustomStringConvertible {
-        /// The cause.
         package let description: String
     }
 
@@ -17,16 +15,15 @@ package struct AddressCache: Equatable, Sendable {
         let addresses: [Address]
     }
 
-    /// The most names. The one that changed longest ago makes room.
+    /// At this limit, the name that changed longest ago is evicted.
     package static let namesMax = 64
-    /// The most addresses of one name.
+    /// The maximum number of addresses per name.
     package static let addressesMax = 8
     /// The longest text form, in bytes.
     package static let byteCountMax = namesMax * (addressesMax + 1) * (Address.byteCountMax + 1)
 
     private var entries: [Entry] = []
 
-    /// Creates an empty cache.
     package init() {}
 
     /// Parses the text form.

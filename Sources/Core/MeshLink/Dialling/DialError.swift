@@ -2,7 +2,7 @@
 
 package import MeshCore
 
-/// Why a dial led to no link, in words for an operator.
+/// Why a dial failed, with a description for operators.
 package struct DialError: Error, Hashable, CustomStringConvertible {
     /// The step that failed.
     package enum Stage: Hashable, Sendable {
@@ -14,12 +14,9 @@ package struct DialError: Error, Hashable, CustomStringConvertible {
         case handshake(LinkError?)
     }
 
-    /// The cause.
     package let description: String
-    /// The step that failed.
     package let stage: Stage
 
-    /// Wraps the cause.
     package init(_ description: String, stage: Stage = .connection) {
         self.description = description
         self.stage = stage
@@ -31,7 +28,7 @@ package struct DialError: Error, Hashable, CustomStringConvertible {
     }
 
     /// Combines this failure of a name with the failure of its last working addresses. The result
-    /// has the stage of the one that says more.
+    /// has the stage of the more informative one.
     ///
     /// - Parameter isCentral: a central server can take over the name of another. On an edge
     ///   server, a name that now leads to the server itself is blocked by a DNS filter.

@@ -20,7 +20,6 @@ package struct DialHistory: Sendable {
 
     private var paths: [Address: Path] = [:]
 
-    /// Knows no address.
     package init() {}
 
     /// Cycles through longer timeouts. Staying at the longest would delay reconnection after an

@@ -19,7 +19,6 @@ package struct HandshakeSlots: Sendable {
     private var hosts: [UInt64: String] = [:]
     private var rootTransfers: Set<UInt64> = []
 
-    /// Starts with all slots free.
     package init(capacity: Int, rootTransfersMax: Int) {
         self.capacity = capacity
         self.rootTransfersMax = rootTransfersMax

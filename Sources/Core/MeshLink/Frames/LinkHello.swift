@@ -3,22 +3,22 @@
 internal import MeshCore
 internal import MeshTrust
 
-/// What each end says of itself in the handshake. Layout: the article `LinkProtocol`.
+/// The handshake payload in which each end identifies itself. `LinkProtocol` specifies the layout.
 struct LinkHello {
-    /// The certificate as it came, not judged.
+    /// The encoded certificate, not yet validated.
     let certificate: [UInt8]
     /// The program's version.
     let version: String
-    /// The newest version of the root document that the end has.
+    /// The sender's newest version of the root document, the mesh's trust anchor.
     let rootVersion: UInt32
-    /// Whether it has the list of that version too.
+    /// Whether the sender also has that version's allowlist of signatures by retired keys.
     let isRootWhole: Bool
-    /// Tells that version from another of its number; nil for the first, which the prologue names.
+    /// Distinguishes different root documents with the same version. It is nil for version 1, which
+    /// the mesh ID in the handshake's prologue identifies.
     let rootTag: [UInt8]?
 
     private static let tagByteCount = 8
 
-    /// What a node says.
     init(_ identity: LinkIdentity) {
         let root = identity.root
         certificate = identity.certificate.encoded

@@ -4,25 +4,29 @@ package import MeshCore
 package import MeshCrypto
 package import MeshTrust
 
-/// One end of a link: bytes in, bytes and messages out; no socket, no clock, no chance of its own.
+/// The state machine for one end of a link, an authenticated and encrypted connection between two
+/// servers. It has no socket, clock or randomness of its own.
 ///
-/// A connection is a preamble of 12 bytes each way, three handshake messages, then sealed frames.
-/// Every failure throws once and leaves the machine closed.
+/// Each end sends a 12-byte preamble, which negotiates the wire version, compression and the epoch
+/// (version) of the mesh secret. A three-message Noise handshake then exchanges certificates, and
+/// encrypted frames follow. If one end has a newer root document (the mesh's trust anchor), it
+/// sends that instead and the connection ends, so that the next one can be validated against it.
+///
+/// No message is sent or delivered before the peer is authenticated. Invalid input throws once and
+/// leaves the machine closed. The article `LinkProtocol` is the specification.
 package struct LinkMachine: ~Copyable {
-    /// What came of some bytes.
     package enum Event: Sendable {
         /// Bytes for the socket.
         case send([UInt8])
-        /// The peer has proven who it is.
+        /// The peer is authenticated.
         case established(Peer)
-        /// A whole message.
         case message([UInt8])
-        /// The peer holds the mesh's secret, and one end has a root document for the other: it may
-        /// take its time over a thin line. The receiver repeats this as the document arrives.
+        /// The peer has the mesh secret, and a root document is being transferred, which can take
+        /// long on a slow link. The receiver repeats this event as the document arrives.
         case settling
-        /// The peer has sent a root document that goes on where this node's ends.
+        /// The peer has sent a successor of this node's root document.
         case newRoot(RootDocument)
-        /// Nothing more comes; what was to be sent is sent first.
+        /// Close the connection after flushing the pending bytes.
         case ended(LinkError)
     }
 
@@ -37,7 +41,8 @@ package struct LinkMachine: ~Copyable {
         case closed
     }
 
-    /// The servers with which a dial ends before its last message, so that they keep their link.
+    /// A dial that reaches one of these servers stops before the last handshake message, so that
+    /// their existing link is not replaced.
     package var avoided: Set<NodeID> = []
     private let identity: LinkIdentity
     private let isInitiator: Bool
@@ -45,7 +50,7 @@ package struct LinkMachine: ~Copyable {
     private var handshake: NoiseHandshake?
     private let ephemeral: AgreementKey
     private var phase = Phase.preamble
-    /// How many epochs of the mesh's secret before the newest a dialler names.
+    /// How many epochs before the newest the initiator offers.
     private let epochsBack: Int
     /// The epoch whose secret the two ends use.
     private var epoch: UInt32 = 0
@@ -56,7 +61,7 @@ package struct LinkMachine: ~Copyable {
     private var sending: CipherState?
     private var receiving: CipherState?
     private var partial: [UInt8] = []
-    /// What packs messages; nil where this end does not.
+    /// Nil if this end does not offer compression.
     private let codec: Zstd?
     private var peerPacks = false
     private var hasAnswered: Bool = false
@@ -64,13 +69,11 @@ package struct LinkMachine: ~Copyable {
     private var rootSender: RootSender?
     private var rootReceiver: RootReceiver?
 
-    /// Begins one end.
-    ///
     /// - Parameters:
-    ///   - expected: the node that was dialled, where it is known.
-    ///   - ephemeral: a key pair for this link alone.
-    ///   - epochsBack: see `EpochChoice`.
-    ///   - codec: packs messages to a peer of another site that does so too; nil for never.
+    ///   - expected: the node that was dialled, if it is known.
+    ///   - ephemeral: a key pair that is used only for this link.
+    ///   - epochsBack: see `EpochSelector`.
+    ///   - codec: compresses messages if the peer is in another site and also offers compression.
     ///   - versions: the wire versions to offer.
     package init(
         identity: LinkIdentity, isInitiator: Bool, expecting expected: NodeID?,
@@ -86,7 +89,7 @@ package struct LinkMachine: ~Copyable {
         self.ephemeral = ephemeral
     }
 
-    /// What to send as soon as the connection stands.
+    /// The bytes to send as soon as the connection is open.
     package func opening() -> [UInt8] { isInitiator ? preamble() : [] }
 
     /// Gives up on a dialled peer that has sent nothing, and returns bytes that make a web server
@@ -180,11 +183,10 @@ package struct LinkMachine: ~Copyable {
         var reader = WireReader(Array(bytes[6..<12]))
         let epoch = (try? reader.u32()) ?? 0
         peerPacks = ((try? reader.u16()) ?? 0) & PackingSpecification.offer != 0
-        // The newest that both may know; a change of either preamble on the way fails below.
+        // Use the newest epoch that both ends may have.
         self.epoch = min(epoch, named)
         guard let secret = identity.secrets[self.epoch] else { throw .unknownEpoch(epoch) }
-        // Both preambles are part of what the handshake proves, so neither can be changed on the
-        // way.
+        // The handshake authenticates both preambles, so neither can be modified in transit.
         let own = preamble()
         var prologue = SigningContext.link.label + identity.root.meshID.array
         prologue += isInitiator ? own + bytes : bytes + own
@@ -201,7 +203,7 @@ package struct LinkMachine: ~Copyable {
         return true
     }
 
-    /// Throws as soon as the received bytes show what the other end is instead of a peer.
+    /// Throws as soon as the received bytes show whether the other service is a web server.
     private func identifyService() throws(LinkError) -> Bool {
         guard isInitiator else { throw .notAPeer }
         guard let isWebServer = WebServerDetection.isWebServer(received) else { return false }
@@ -254,9 +256,10 @@ package struct LinkMachine: ~Copyable {
         return true
     }
 
-    /// The peer is proven to hold its link key and the mesh's secret. By whose root document it is
-    /// judged is settled before it is judged: a certificate may be by a key that only the newer
-    /// one names, or may have ceased to stand with it.
+    /// Continues after the peer has proved that it holds its link key and the mesh secret.
+    ///
+    /// The ends must agree on the root document before the certificate is validated, because a
+    /// newer document may add or retire the key that signed it.
     private mutating func conclude(
         _ hello: LinkHello, _ provenKey: Bytes32?, events: inout [Event]
     ) throws(LinkError) {
@@ -276,7 +279,7 @@ package struct LinkMachine: ~Copyable {
         guard let salt = split() else { return }
         if let certificate {
             phase = .open
-            // Between neighbours the line is wide, and the time to pack is dearer.
+            // Within a site, bandwidth is cheaper than the CPU time for compression.
             if peerPacks, certificate.ticket.site != identity.certificate.ticket.site {
                 packing = codec.map { Packing($0) }
             }
@@ -310,7 +313,7 @@ package struct LinkMachine: ~Copyable {
         return [.send(bytes)]
     }
 
-    /// The peer's root document is newer than this node's: it sends it, and nothing before.
+    /// Receives the peer's newer root document, which must be its first message.
     private mutating func readRoot(_ events: inout [Event]) throws(LinkError) -> Bool {
         guard let (bytes, hasMore) = try openFrame() else { return false }
         if try rootReceiver?.append(bytes) == true { events.append(.settling) }
@@ -326,8 +329,8 @@ package struct LinkMachine: ~Copyable {
     ) throws(LinkError) -> Certificate {
         let certificate: Certificate
         do throws(TrustError) {
-            // Who waits for an operator's word proves itself like any other, and gets no further
-            // than to be told that it came.
+            // A server that awaits an operator's approval authenticates like any other. It is then
+            // only notified that its request has arrived.
             certificate = try Certificate(
                 decoding: hello.certificate, root: identity.root, mayLack: .approval)
         } catch {
@@ -342,9 +345,9 @@ package struct LinkMachine: ~Copyable {
         return certificate
     }
 
-    /// The handshake ends in the keys of both directions.
+    /// Derives the cipher states of both directions from the finished handshake.
     ///
-    /// - Returns: the salt under which both ends compare short hashes.
+    /// - Returns: the salt with which both ends compute short hashes.
     private mutating func split() -> Salt? {
         guard let handshake else { return nil }
         let keys = handshake.split()
@@ -385,8 +388,8 @@ package struct LinkMachine: ~Copyable {
         return true
     }
 
-    /// Packs a message where that is agreed on, and seals it into as many frames as it needs; a
-    /// frame's flag says whether more follow.
+    /// Compresses a message if that was negotiated, and encrypts it into one or more frames. A flag
+    /// in each frame says whether more follow.
     package mutating func seal(_ message: [UInt8]) throws(LinkError) -> [UInt8] {
         guard phase == .open else { throw .unexpected("a message before the handshake") }
         guard message.count <= LinkSpecification.messageBytesMax else {

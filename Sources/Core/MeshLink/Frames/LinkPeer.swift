@@ -4,21 +4,20 @@ package import MeshCrypto
 package import MeshTrust
 
 extension LinkMachine {
-    /// The other end.
+    /// The authenticated remote end of a link.
     package struct Peer: Sendable {
         /// Its certificate, verified up to the root.
         package var certificate: Certificate
         /// Its program's version.
         package let version: String
-        /// The salt under which both ends compare short hashes.
+        /// A salt, unique to this link, with which both ends compute short hashes.
         package let salt: Salt
-        /// The epoch of the mesh's secret by which the link stands: later ones may be unknown to
-        /// the peer, or others than here.
+        /// The version of the mesh secret that the handshake used. The peer may lack later
+        /// versions, or have different ones.
         package let epoch: UInt32
         /// The highest wire version that both ends support.
         package let wireVersion: UInt8
 
-        /// Describes a peer to an engine that is run without links, as in a simulation.
         package init(
             certificate: Certificate, version: String, salt: Salt, epoch: UInt32 = 1,
             wireVersion: UInt8 = 1

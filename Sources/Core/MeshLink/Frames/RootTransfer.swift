@@ -3,7 +3,10 @@
 internal import MeshCore
 internal import MeshTrust
 
-/// Cuts the `root` message into frames on demand, so all connections share one copy of the list.
+/// Sends the root document, the mesh's trust anchor, to a peer that has an older one.
+///
+/// The document's allowlist of signatures by retired keys can be large. Frames are therefore built
+/// on demand, so that all connections share one copy of it.
 struct RootSender {
     static let frameByteCount: Int = 16 << 10
 
@@ -42,7 +45,7 @@ struct RootSender {
 
 /// Collects and verifies the `root` message of a peer whose certificate is not verified yet.
 struct RootReceiver {
-    /// This many bytes contain the type and the longest document without its list.
+    /// This many bytes contain the message type and the longest document without its allowlist.
     private static let headByteCountMax: Int = 5 + RootDocument.chainBytesMax
     private static let notASuccessor: LinkError = .root(
         "it is not a successor of this server's version")
@@ -71,7 +74,7 @@ struct RootReceiver {
         return root
     }
 
-    /// Without this, anyone with the mesh secret could fill the memory with invented lists.
+    /// Without this, anyone with the mesh secret could fill the memory with forged allowlists.
     private func verifyHead() throws(LinkError) {
         var reader = WireReader(try payload())
         let root: RootDocument

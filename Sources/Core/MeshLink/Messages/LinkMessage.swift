@@ -3,70 +3,69 @@
 package import MeshCore
 internal import MeshTrust
 
-/// What two linked nodes say to each other. Layout: the article `LinkProtocol`.
+/// The messages that two linked nodes exchange. `LinkProtocol` specifies the layout.
 ///
-/// The first byte is the type; a type that is not known is skipped if even and closes the link if
-/// odd.
+/// The first byte is the type. An unknown type is skipped if it is even, and closes the link if it
+/// is odd.
 package enum LinkMessage: Hashable, Sendable {
-    /// The peer should answer with the same number: for round-trip time and silence.
+    /// Requests a pong with the same number, to measure the round trip and detect a dead link.
     case ping(UInt64)
-    /// The answer to a ping.
     case pong(UInt64)
-    /// The sender closes in good order.
+    /// The sender is closing the link gracefully.
     case goodbye
-    /// A turn of the session that the sender began.
+    /// A message from the initiator of an anti-entropy round.
     case syncTurn([UInt8])
-    /// The answer to a turn of the session that the receiver began.
+    /// The response to `syncTurn`.
     case syncAnswer([UInt8])
-    /// Everything that the comparison asked of the sender has been sent.
+    /// The sender has sent everything that the anti-entropy round requested.
     case syncEnd
-    /// The sender has seen a gap and asks the initiator to compare.
+    /// The sender has detected a gap, and asks the initiator to start an anti-entropy round.
     case syncPlease
-    /// Records.
+    /// Signed batches of records.
     case commits([UInt8])
-    /// So many bytes of records have been stored or refused: room for as many more.
+    /// Flow control: the sender has processed this many bytes of records.
     case credit(UInt32)
-    /// A certificate that was asked for.
+    /// The response to `wantCertificate`.
     case certificate([UInt8])
-    /// The certificate of a node is wanted.
+    /// Requests the certificate of a node.
     case wantCertificate(NodeID)
-    /// The key under which the sender receives datagrams from the receiver.
+    /// The key with which the receiver must encrypt its datagrams to the sender.
     case datagramKey(Bytes32)
-    /// What the sender knows of members.
+    /// Membership gossip.
     case rumours([UInt8])
-    /// The sender's clock, in milliseconds since 1970: for operators, never for order.
+    /// The sender's clock, in milliseconds since 1970. It is diagnostic, and never orders writes.
     case clock(UInt64)
-    /// The sender has a log as far as `through`, and sends it where it is asked to.
+    /// Plumtree's IHAVE: the sender has a log up to this sequence number, and sends it on request.
     case have(LogName, through: UInt64)
-    /// The receiver's commits come by another way already: announce them from now on.
+    /// Plumtree's PRUNE: commits already arrive by another path, so only announce them.
     case prune
-    /// Commits are to be sent at once again.
+    /// Plumtree's GRAFT: resume pushing commits.
     case graft
-    /// A revocation: of the receiver, most likely, whose links end with it.
+    /// A revocation, usually of the receiver, whose links then end.
     case revocation([UInt8])
-    /// The root document with its list, for a peer that has an older one.
+    /// The root document and its allowlist, for a peer that has an older one.
     case root([UInt8])
-    /// A change of the mesh's secret that the receiver has not heard of.
+    /// A change of the mesh secret that the receiver lacks.
     case secret([UInt8])
-    /// The sender is to leave the mesh for good, or stays after all.
+    /// Whether the sender intends to leave the mesh permanently.
     case leaving(Bool)
-    /// The key of the sender's records, to be kept for it.
+    /// The sender's storage key, for the receiver to hold in escrow.
     case deposit(Bytes32)
-    /// The key of that name is kept, on disk.
+    /// The escrowed key with this ID is on the sender's disk.
     case deposited(Digest)
-    /// The sender is locked, and wants its key of that name back.
+    /// The sender's store is locked, and it requests its escrowed key with this ID.
     case wantKey(Digest)
-    /// The key that was wanted.
+    /// The response to `wantKey`.
     case key(Bytes32)
-    /// It is not handed out now.
+    /// The refusal of `wantKey`.
     case noKey(KeyRefusal)
-    /// So many bytes of records may be on their way to the sender and not judged yet.
+    /// Flow control: how many unprocessed bytes of records may be in flight to the sender.
     case window(UInt32)
-    /// Whether the receiver holds a log is to be said, or whether the centre does.
+    /// Requests an acknowledgement that the receiver, or the centre, has stored a log.
     case want([UInt8])
-    /// A server's word that it holds a log.
+    /// A server's signed acknowledgement that it has stored a log.
     case holding([UInt8])
-    /// The receiver is to give the sender some of what it may take from a counter.
+    /// Requests a transfer of some of the receiver's rights to decrement a bounded counter.
     case rights([UInt8])
     /// The same request between servers that are not linked.
     case routedRights([UInt8])
@@ -74,25 +73,25 @@ package enum LinkMessage: Hashable, Sendable {
     case stopping
     /// The response to `stopping`.
     case acceptsRights(Bool)
-    /// Whether the sender may lack sales, and therefore wants `centreConfirmed`.
+    /// Whether the sender may lack counter decrements, and therefore wants `centreConfirmed`.
     case catchingUp(Bool)
     /// The counter scopes in which the sender has all that the centre had; nil for all of them.
     case centreConfirmed([Scope]?)
-    /// What a server says of itself, and how many milliseconds ago it did.
+    /// A server's signed health report, with its age in milliseconds.
     case report(age: UInt32, [UInt8])
     /// The sender pays for traffic on this link: both ends keep idle traffic low.
     case metered
     /// A report that has crossed a metered link, so the next one will take longer.
     case meteredReport(age: UInt32, [UInt8])
-    /// How far the centre holds these logs, as far as the sender knows.
+    /// The sequence numbers up to which the centre has these logs, as far as the sender knows.
     case delivered([LogName: UInt64])
     /// The sender does not serve the receiver's site: the certificates of servers that do.
     case referral([[UInt8]])
     /// Part of a call between central servers.
     case relay(RelayFrame)
-    /// The receiver is to send part of its log again, with the superseded records that carry keys.
+    /// Requests part of the receiver's log again, with the superseded records that carry keys.
     case backfill(LogName, ClosedRange<UInt64>)
-    /// The receiver is to store a `RequestFence`, and respond with the same number.
+    /// Asks the receiver to store a `RequestFence`, and to respond with the same number.
     case fence(UInt64, [UInt8])
     /// Whether the fence is on the sender's disk.
     case fenced(UInt64, Bool)
@@ -104,25 +103,19 @@ package enum LinkMessage: Hashable, Sendable {
     /// The number of a ping that does not overtake records, so its pong proves that they arrived.
     package static let orderedPing: UInt64 = 0
 
-    /// Most logs in one `delivered` message.
+    /// The maximum numbers of entries in `delivered`, `centreConfirmed`, `referral` and
+    /// `addresses`.
     package static let deliveredMax = 256
-    /// The most scopes in `centreConfirmed`.
     package static let confirmedMax: Int = 1024
-
-    /// Most certificates in a referral.
     package static let referralsMax = 8
-
-    /// Most entries of an `addresses` message.
     package static let addressesMax: Int = 3
 
     /// The first byte of a `relay` message, which bypasses the engine.
     package static let relayTag = Tag.relay.rawValue
 
-    /// Why a key is not handed out.
     package enum KeyRefusal: UInt8, Sendable {
-        /// No key of that name is kept for the sender.
+        /// No key with that ID is in escrow for the requester.
         case notKept = 1
-        /// An operator has to allow it.
         case operatorsWord = 2
     }
 
@@ -261,8 +254,7 @@ package enum LinkMessage: Hashable, Sendable {
         fields(&writer)
     }
 
-    /// Decodes the envelope; the bytes of turns, records and certificates are decoded where they
-    /// are used.
+    /// Decodes the envelope. Opaque payloads are decoded by the components that use them.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         let type = try reader.u8()

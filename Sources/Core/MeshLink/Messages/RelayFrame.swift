@@ -4,12 +4,10 @@ internal import MeshCore
 
 /// One step of a call between two central servers. See `LinkProtocol`.
 package struct RelayFrame: Hashable, Sendable {
-    /// The most bytes in one `data` frame.
     package static let dataBytesMax = 32 << 10
     /// How many `data` frames may be sent before a `credit` frame returns.
     package static let window = 4
 
-    /// What the frame does.
     package enum Body: Hashable, Sendable {
         /// Starts a call to the handler of `topic` at a server of `site`.
         case open(site: String, topic: String)
@@ -25,10 +23,8 @@ package struct RelayFrame: Hashable, Sendable {
     package let call: UInt64
     /// Whether the called server sent the frame.
     package let isReply: Bool
-    /// What the frame does.
     package let body: Body
 
-    /// Creates a frame.
     package init(call: UInt64, isReply: Bool, _ body: Body) {
         (self.call, self.isReply, self.body) = (call, isReply, body)
     }

@@ -3,7 +3,7 @@
 internal import MeshCore
 
 /// The part of the send window that file chunks may fill: what the path delivers in one base round
-/// trip, and a margin that lets their rate grow. Only the margin queues ahead of an order.
+/// trip, and a margin that lets their rate grow. Only the margin queues ahead of an urgent record.
 struct ChunkWindow {
     /// Twice what a receiver may leave unacknowledged, and half a second at 64 kbit/s.
     private static let least: Int = 2 * MultiplexMessage.acknowledgeAfter

@@ -4,10 +4,11 @@ package import MeshCore
 package import MeshCrypto
 internal import MeshTrust
 
-/// Shares a link between two sites among control messages, scopes and content.
+/// Shares a link between two sites among control messages, the records of each scope, and content,
+/// so that a bulk transfer cannot hold up urgent messages.
 ///
-/// It sits between the application and `LinkMachine`: the shell seals what `next` returns and
-/// passes each unsealed message to `receive`. Specified in the article `LinkProtocol`.
+/// It sits between the application and `LinkMachine`: the caller encrypts what `next` returns, and
+/// passes each decrypted message to `receive`. The article `LinkProtocol` is the specification.
 package struct Multiplexer {
     private let salt: Salt
     private var queue = SendQueue()
@@ -49,7 +50,7 @@ package struct Multiplexer {
         queue.add(message, isChunk: isChunk)
     }
 
-    /// The next message to seal, or nil if nothing may be sent now.
+    /// The next message to encrypt and send, or nil if nothing may be sent now.
     ///
     /// - Parameter isSocketFull: holds back bulk data, as a full send window does.
     package mutating func next(isSocketFull: Bool = false, now: Instant) -> [UInt8]? {
@@ -88,7 +89,7 @@ package struct Multiplexer {
         return fragment.bytes
     }
 
-    /// Takes an unsealed message, and returns the application message that it completes, if any.
+    /// Takes a decrypted message, and returns the application message that it completes, if any.
     package mutating func receive(_ bytes: [UInt8], now: Instant) throws(LinkError) -> [UInt8]? {
         let message: MultiplexMessage?
         do throws(WireError) { message = try MultiplexMessage.decode(bytes) } catch {

@@ -35,7 +35,7 @@ struct SendWindow {
     var hasReserve: Bool { inFlight < size + Self.least }
     /// The bytes that one class may send in its turn.
     var quantum: Int { min(max(size / 16, 2 << 10), 256 << 10) }
-    /// A whole quantum would overshoot the chunks' smaller window, and queue ahead of an order.
+    /// A full quantum would overshoot the chunks' smaller window, and delay urgent records.
     var chunkQuantum: Int { min(max(chunks.size / 16, 2 << 10), quantum) }
 
     /// Forgets the measured rate after an idle period: the path may have changed.

@@ -6,7 +6,7 @@ internal import MeshCore
 enum TrafficClass: Hashable {
     /// Overtakes everything else.
     case control
-    /// The turns of a comparison, and ordered pings.
+    /// Anti-entropy messages and ordered pings.
     case ordered
     case records(Scope)
     case content
@@ -24,10 +24,10 @@ enum TrafficClass: Hashable {
 
     /// Whether an ordered message must also wait for all records queued before it.
     ///
-    /// A comparison opens and ends behind them, or it would request them again. The turns in
-    /// between do not wait: they may find a second scope while the first is already streaming.
+    /// An anti-entropy round starts and ends behind them, or it would request them again. Its other
+    /// messages do not wait: they may find a second scope while the first is already streaming.
     static func isBarrier(_ message: [UInt8]) -> Bool {
-        // The parts of `SyncProtocol` that open a comparison.
+        // The tags of the parts that start a round; see `SyncProtocol`.
         let (summary, inStep, scopes): (UInt8, UInt8, UInt8) = (1, 2, 3)
         let part = message.dropFirst().first
         switch message.first.flatMap(LinkMessage.Tag.init) {

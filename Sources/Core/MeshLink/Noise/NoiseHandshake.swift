@@ -7,11 +7,11 @@ package import MeshCrypto
 package enum NoiseError: Error, Hashable {
     /// A message is shorter than its tokens.
     case truncated
-    /// An authentication tag is wrong: another secret, or changed bytes.
+    /// An authentication tag is wrong: the secret differs, or the bytes were modified.
     case notAuthentic
     /// A public key of low order.
     case weakKey
-    /// More messages under one key than may be.
+    /// The nonce counter has reached its limit.
     case exhausted
 }
 
@@ -22,7 +22,7 @@ package struct CipherState: Sendable {
 
     init(key: Bytes32) { self.key = key }
 
-    /// How many messages were sealed or opened under the present key.
+    /// The number of messages encrypted or decrypted so far.
     package var messages: UInt64 { counter }
 
     mutating func seal(_ plain: [UInt8], _ data: [UInt8] = []) throws(NoiseError) -> [UInt8] {
@@ -39,7 +39,7 @@ package struct CipherState: Sendable {
         return plain
     }
 
-    /// Noise's one-way change of key (§11.3); the counter goes on.
+    /// Noise's `Rekey` function (§11.3). The counter is not reset.
     mutating func rekey() {
         let zeros = [UInt8](repeating: 0, count: 32)
         let sealed = ChaChaPoly.seal(zeros, key: key, counter: .max, authenticating: [])
@@ -57,7 +57,7 @@ package struct CipherState: Sendable {
 /// Randomness comes in with `ephemeral`, so a run can be repeated against published vectors.
 /// Source: The Noise Protocol Framework, revision 34, §5, §7, §9.
 package struct NoiseHandshake: Sendable {
-    /// The protocol's name, hashed into everything.
+    /// The protocol name, which initialises the handshake hash.
     package static let name = "Noise_XXpsk0_25519_ChaChaPoly_BLAKE2b"
 
     private var chainingKey: [UInt8]
@@ -68,12 +68,10 @@ package struct NoiseHandshake: Sendable {
     private let ephemeral: AgreementKey
     private let sharedKey: Bytes32
     private var peerEphemeral: Bytes32?
-    /// The peer's long-term key, once it was proven.
+    /// The peer's static key, once the handshake has delivered it.
     package private(set) var peerKey: Bytes32?
 
-    /// Begins a handshake.
-    ///
-    /// - Parameter ephemeral: a key pair made for this handshake alone.
+    /// - Parameter ephemeral: a key pair that is used only for this handshake.
     package init(
         isInitiator: Bool, prologue: [UInt8], psk: Bytes32, longTerm: AgreementKey,
         ephemeral: AgreementKey

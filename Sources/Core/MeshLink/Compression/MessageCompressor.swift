@@ -2,19 +2,19 @@
 
 internal import MeshCore
 
-/// Messages made smaller for a line between two sites. Layout and reasons: the article
-/// `LinkProtocol`.
+/// Compresses the messages of a link between two sites. See the article `LinkProtocol`.
+///
+/// Both ends keep a window of recent `commits` messages, which the next one uses as a dictionary.
 package struct Packing {
     private let codec: Zstd
     private var sent = Window()
     private var received = Window()
-    /// The scope of what is in the window of what was sent.
+    /// The scope of the records in `sent`.
     private var scope: Scope?
 
-    /// Begins with empty windows.
     package init(_ codec: Zstd) { self.codec = codec }
 
-    /// Packs a message where that makes it shorter.
+    /// Compresses records and content if that makes them shorter. Returns other messages unchanged.
     package mutating func pack(_ message: [UInt8]) -> [UInt8] {
         guard message.count >= PackingTuning.byteCountMin, let tag = message.first else {
             return message
@@ -26,10 +26,10 @@ package struct Packing {
         }
     }
 
-    /// Records of two scopes never meet in one window: who may write to one could find out what is
-    /// in the other by how long messages become (CRIME).
+    /// Records of two scopes never share a window. Otherwise a writer of one scope could infer the
+    /// contents of the other from message lengths (the CRIME attack).
     private mutating func packCommits(_ message: [UInt8]) -> [UInt8] {
-        // A message of commits begins with its type and the scope.
+        // A `commits` message starts with its type and its scope.
         var reader = WireReader(Array(message.dropFirst().prefix(Self.scopeByteCountMax)))
         guard let scope = try? reader.scope() else { return message }
         let begins = scope != self.scope || sent.bytes.isEmpty
@@ -56,10 +56,10 @@ package struct Packing {
         return [PackingSpecification.tag, reference.rawValue] + frame
     }
 
-    /// More than a scope takes: two names with their lengths, and a byte.
+    /// An upper bound on an encoded scope, which is two length-prefixed names and a byte.
     private static let scopeByteCountMax = 256
 
-    /// Gives back the message that was packed, and any other as it is.
+    /// Decompresses a compressed message. Returns other messages unchanged.
     package mutating func unpack(_ message: [UInt8]) throws(LinkError) -> [UInt8] {
         guard message.first == PackingSpecification.tag else { return message }
         guard let byte = message.dropFirst().first,
@@ -77,12 +77,12 @@ package struct Packing {
         return plain
     }
 
-    /// The last bytes of one direction.
+    /// The most recent uncompressed bytes of one direction.
     private struct Window {
         private(set) var bytes: [UInt8] = []
 
-        /// Keeps at least as much as both ends agreed on. What is beyond it goes now and then,
-        /// since to move the rest costs time.
+        /// Keeps at least the agreed window. The excess is trimmed only occasionally, because that
+        /// moves the remaining bytes.
         mutating func append(_ message: [UInt8], anew: Bool) {
             let most = PackingSpecification.windowByteCount
             if anew { bytes = [] }

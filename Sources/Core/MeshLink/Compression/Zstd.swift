@@ -2,10 +2,10 @@
 
 internal import CZstd
 
-/// libzstd and the memory that it works in: one for all links of a thread.
+/// Wraps libzstd's compression and decompression contexts. All links of a thread share an instance.
 ///
-/// Each call makes or reads a whole zstd frame (RFC 8878) that may refer to bytes before it, so
-/// nothing but those bytes has to be kept between two calls, and a link costs no codec of its own.
+/// Each call handles one complete zstd frame (RFC 8878), which may refer to a history that the
+/// caller supplies. No other state persists between calls, so a link needs no context of its own.
 package final class Zstd {
     /// The first four bytes of every frame, which are not sent.
     private static let magic: [UInt8] = [0x28, 0xb5, 0x2f, 0xfd]
@@ -13,7 +13,7 @@ package final class Zstd {
     private let compressor: OpaquePointer
     private let decompressor: OpaquePointer
 
-    /// Takes the memory; nil where there is none.
+    /// Returns nil if the contexts cannot be allocated.
     package init?() {
         guard let compressor = ZSTD_createCCtx(), let decompressor = ZSTD_createDCtx() else {
             return nil
@@ -28,14 +28,14 @@ package final class Zstd {
         ZSTD_freeDCtx(decompressor)
     }
 
-    /// Makes a frame without its magic.
+    /// Compresses bytes into a frame without the magic number.
     ///
-    /// - Parameter history: what both ends have; the nearer to its end, the cheaper to refer to.
-    /// - Returns: nil where the frame would not be shorter than the bytes.
+    /// - Parameter history: bytes that both ends have. References near its end are the cheapest.
+    /// - Returns: nil if the frame would not be shorter than the input.
     func compress(_ bytes: [UInt8], after history: ArraySlice<UInt8>) -> [UInt8]? {
         let room = bytes.count + Self.magic.count
         var frame = Self.filling(room, from: bytes, after: history) { output, input, history in
-            // What failed before leaves nothing behind.
+            // Clear any state left by a failed call.
             ZSTD_CCtx_reset(compressor, ZSTD_reset_session_only)
             ZSTD_CCtx_refPrefix(compressor, history.baseAddress, history.count)
             return ZSTD_compress2(
@@ -46,13 +46,12 @@ package final class Zstd {
         return frame
     }
 
-    /// Reads a frame without its magic.
+    /// Decompresses a frame without the magic number.
     ///
     /// - Parameters:
-    ///   - history: at least what the sender referred to, and nothing behind it.
-    ///   - limit: the most bytes that the frame may say it holds; nothing is unpacked of one that
-    ///     says more, or not how many.
-    /// - Returns: nil where it is no frame, or not as long as it says.
+    ///   - history: must include the sender's history, and end where that ended.
+    ///   - limit: a frame that declares a larger size, or no size, is not decompressed.
+    /// - Returns: nil if the frame is invalid or does not have its declared size.
     func decompress(
         _ frame: ArraySlice<UInt8>, after history: ArraySlice<UInt8>, upTo limit: Int
     ) -> [UInt8]? {
@@ -63,9 +62,9 @@ package final class Zstd {
                 ZSTD_findFrameCompressedSize($0.baseAddress, $0.count)
             )
         }
-        // Behind the frame libzstd would read others, also of formats that nobody uses any more.
+        // libzstd would decode trailing bytes as further frames, even in legacy formats.
         guard length == whole.count else { return nil }
-        // What zstd says of a frame without a size, or of none, is beyond every limit.
+        // zstd reports a missing size or an invalid frame as a value above any limit.
         guard let size = Int(exactly: told), size <= limit else { return nil }
         let bytes = Self.filling(size, from: whole, after: history) { output, input, history in
             ZSTD_DCtx_reset(decompressor, ZSTD_reset_session_only)
@@ -76,7 +75,7 @@ package final class Zstd {
         return bytes.count == size ? bytes : nil
     }
 
-    /// What one call of libzstd writes into so much room; nothing where it fails.
+    /// Runs a libzstd call on a new output buffer. The result is empty if the call fails.
     private static func filling(
         _ room: Int, from input: [UInt8], after history: ArraySlice<UInt8>,
         _ call: (UnsafeMutableBufferPointer<UInt8>, UnsafeRawBufferPointer, UnsafeRawBufferPointer)

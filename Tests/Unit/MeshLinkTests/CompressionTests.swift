@@ -7,7 +7,7 @@ import MeshCrypto
 import MeshTesting
 import Testing
 
-@Suite struct `Packed messages` {
+@Suite struct `Compressed messages` {
     private func commits(
         _ namespace: String, at site: String? = nil, _ body: some Sequence<UInt8>
     ) -> [UInt8] {
@@ -15,7 +15,7 @@ import Testing
         return [15, UInt8(namespace.utf8.count)] + namespace.utf8 + audience + body
     }
 
-    /// Bytes that nothing makes shorter, the same for one seed.
+    /// Incompressible bytes that depend only on the seed.
     private func noise(_ count: Int, _ seed: UInt64) -> [UInt8] {
         var generator = SeededGenerator(seed: seed)
         return (0..<count).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
@@ -23,7 +23,7 @@ import Testing
 
     private func packing() throws -> Packing { Packing(try #require(Zstd())) }
 
-    @Test func `are read as another program wrote them, or refused`() throws {
+    @Test func `are decoded or refused as the independent test vectors specify`() throws {
         let path = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
             .appendingPathComponent("Vectors/packed.txt")
         var (packing, name, message, cases) = (try packing(), "", [UInt8](), 0)
@@ -45,7 +45,7 @@ import Testing
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `are what was sent, in whatever order and size they come`() throws {
+    func `round-trip for random sequences of types and sizes`() throws {
         var (sender, receiver) = (try packing(), try packing())
         var generator = SeededGenerator(seed: 7)
         var shorter = 0
@@ -69,7 +69,7 @@ import Testing
         #expect(shorter > 200)
     }
 
-    @Test func `refer to what went before in the same namespace`() throws {
+    @Test func `use earlier messages of the same scope as a dictionary`() throws {
         var sender = try packing()
         let text = noise(2000, 1)
         #expect(sender.pack(commits("menu", text)).count > 2000)
@@ -77,9 +77,9 @@ import Testing
         #expect(sender.pack(commits("menu", text)).count < 100)
     }
 
-    /// Who may write one scope and sees lengths must not learn what another holds.
+    /// An attacker who can write one scope and observe lengths must learn nothing about another.
     @Test(arguments: [("notes", "s1"), ("prices", "s1"), ("notes", nil)])
-    func `are as long whatever another scope holds`(namespace: String, site: String?) throws {
+    func `have a length independent of other scopes`(namespace: String, site: String?) throws {
         var lengths: Set<Int> = []
         for secret: UInt64 in 1...2 {
             var sender = try packing()
@@ -90,7 +90,7 @@ import Testing
         #expect(lengths.count == 1)
     }
 
-    @Test func `refer no further back than both ends keep`() throws {
+    @Test func `are refused if they refer to bytes beyond the window`() throws {
         let codec = try #require(Zstd())
         for (between, isGood) in [(20_000, true), (31_500, false), (40_000, false)] {
             var (sender, receiver) = (try packing(), try packing())
@@ -103,12 +103,12 @@ import Testing
             let padded = next + [UInt8](repeating: 0, count: 2000)
             #expect(try receiver.unpack([57, 2] + frame) == padded)
             let last = try #require(codec.compress(again, after: (far + padded)[...]))
-            #expect(last.count < 100, "it refers to what is far")
+            #expect(last.count < 100, "the frame refers to the first message")
             #expect((try? receiver.unpack([57, 2] + last)) == (isGood ? again : nil))
         }
     }
 
-    @Test func `are sent as they are where a few bytes would become very many`() throws {
+    @Test func `are not used if the ratio would exceed the receiver's limit`() throws {
         var (sender, receiver) = (try packing(), try packing())
         let zeros = commits("menu", [UInt8](repeating: 0, count: 500_000))
         #expect(sender.pack(zeros) == zeros)
@@ -118,7 +118,7 @@ import Testing
         #expect(try receiver.unpack(packed) == text)
     }
 
-    @Test func `cross a link between two sites that both offer it, and no other`() throws {
+    @Test func `are used only between two sites, and only if both ends offer compression`() throws {
         let message = commits("menu", [UInt8](repeating: 65, count: 5000))
         for (site, offers, isShorter) in [
             ("s2", (true, true), true), ("s1", (true, true), false), ("s2", (true, false), false),
@@ -136,7 +136,7 @@ import Testing
                     isForward
                     ? try pair.listener.receive(sealed) : try pair.dialler.receive(sealed)
                 guard case .message(let received)? = events.first else {
-                    Issue.record("nothing came")
+                    Issue.record("no message was delivered")
                     continue
                 }
                 #expect(received == message)
@@ -144,7 +144,7 @@ import Testing
         }
     }
 
-    @Test func `end a link when they cannot be unpacked`() throws {
+    @Test func `close the link if they are corrupt`() throws {
         var pair = Pair(try TestMesh(), site: "s2", codecs: (Zstd(), Zstd()))
         try pair.run()
         let sealed = try pair.dialler.seal([57, 0, 1, 2, 3])

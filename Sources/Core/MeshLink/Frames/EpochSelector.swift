@@ -2,28 +2,27 @@
 
 package import MeshCore
 
-/// By which epoch of the mesh's secret an address is dialled.
+/// Chooses which epoch (version) of the mesh secret to use when dialling an address.
 ///
-/// The newest at first. Where that came to nothing, the next time one before it, round and round:
-/// the other side may know another secret of that epoch, or none. Whoever answers is told by a link
-/// what it has not heard of.
+/// The first dial uses the newest epoch. Each failed handshake moves to the previous one, wrapping
+/// around, because the peer may lack an epoch or have a different secret for it. Once linked, the
+/// peer is sent the secrets that it lacks.
 package struct EpochChoice: Sendable {
-    /// Most addresses that are remembered; beyond it all begin with the newest again.
+    /// At this limit, all addresses are forgotten and start again with the newest epoch.
     package static let addressesMax = 1024
 
     private var failures: [Address: Int] = [:]
 
-    /// Every address is dialled by the newest.
     package init() {}
 
-    /// How many epochs before the newest the next dial names.
+    /// How many epochs before the newest the next dial should use.
     ///
-    /// - Parameter known: how many epochs there are, at least 1.
+    /// - Parameter epochCount: the number of epochs that this node has, at least 1.
     package func back(_ address: Address, of known: Int) -> Int {
         known > 1 ? (failures[address] ?? 0) % known : 0
     }
 
-    /// A dial came to an end: with a link, or why not.
+    /// Records the result of a handshake. The error is nil for success.
     package mutating func ended(_ address: Address, _ error: LinkError?) {
         switch error {
         // Up to release 0.3.0, a server closes without a preamble if it lacks the epoch.
