@@ -14,11 +14,11 @@ package struct Member: Sendable {
         case away
         /// It announced its departure, or another node has taken its name.
         case left
-        /// The mesh's keys expelled it, so its statements are ignored.
+        /// Its certificate was revoked, so its statements are ignored.
         case revoked
     }
 
-    /// A member's position among the centre's partitions.
+    /// A member's position in the hash space that assigns sites to the centre's shards.
     package struct Slots: Sendable {
         let own: UInt16
         let served: ClosedRange<UInt16>
@@ -106,6 +106,6 @@ package enum MembershipEffect: Sendable {
     case wantCertificate(NodeID, from: NodeID)
     /// A peer has advertised an address for a member.
     case told(NodeID, address: Address)
-    /// Dial a suspect that cannot be probed by datagram. Report a failure with `unreachable`.
+    /// Dial a suspect that cannot be probed by datagram. Report a failure with `dialFailed`.
     case reach(NodeID)
 }

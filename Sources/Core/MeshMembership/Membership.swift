@@ -5,10 +5,10 @@ package import MeshCrypto
 
 /// Tracks which members of the mesh are reachable.
 ///
-/// Within a site this is SWIM with Lifeguard. Members of other sites are not probed: they are
-/// alive while a link, a linked peer or a neighbour's vouch shows it. Only a member's statements
-/// about itself and its vouches are signed; all other gossip is a hint. The article
-/// `MembershipProtocol` is the specification.
+/// Within a site this is SWIM with Lifeguard. Members of other sites are not probed: they are alive
+/// while a link, a linked peer or a neighbour shows it. Two kinds of gossip are signed: a member's
+/// statement of its own status (`Presence`), and its statement that it reaches a member of another
+/// site (`Vouch`). All other gossip is a hint. `MembershipProtocol` is the specification.
 ///
 /// This type routes each input to its components and applies their decisions. Every change of a
 /// member's state goes through `transition`.
@@ -73,7 +73,7 @@ package struct Membership: Sendable {
     /// This node's newest signed statement about itself.
     package var presence: Presence { own.presence }
 
-    /// All members except this node, sorted by identity.
+    /// All members except this node, sorted by node ID.
     package var members: [Member] { table.sorted }
 
     /// All members except this node, in constant time.
@@ -311,9 +311,9 @@ package struct Membership: Sendable {
         perform(detector.receive(message, from: sender, peers: peers, now: now), now: now)
     }
 
-    /// Reports that the dial for a `reach` effect failed.
+    /// Reports that the connection for a `dial` effect failed.
     ///
-    /// - Parameter isHostThere: whether the host answered, but was busy or another server.
+    /// - Parameter hostAnswered: whether the host answered, but was busy or another server.
     package mutating func unreachable(_ node: NodeID, isHostThere: Bool, now: Instant) {
         perform(
             detector.dialFailed(node, hostAnswered: isHostThere, peers: peers, now: now), now: now)

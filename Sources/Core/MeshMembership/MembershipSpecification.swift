@@ -4,74 +4,71 @@
 package enum MembershipSpecification {
     /// The first byte of a datagram.
     package static let version: UInt8 = 1
-    /// Longest datagram, sealed, in bytes: one packet on any line, IPv6 and tunnels among them.
+    /// An encrypted datagram of this size fits one packet on any path, including IPv6 and tunnels.
     package static let datagramBytesMax = 1200
-    /// Bytes before the sealed part: version, name of the key, counter.
+    /// The unencrypted header has the version, the key ID and the counter.
     package static let headerByteCount = 17
-    /// Bytes that the seal adds.
+    /// The size of the authentication tag.
     package static let sealByteCount = 16
-    /// Longest plaintext of a datagram, in bytes.
     package static let payloadBytesMax = datagramBytesMax - headerByteCount - sealByteCount
-    /// Most rumours of one datagram or message; the rest of a longer one is not read.
+    /// The maximum number of gossip items in a datagram or message. A longer list is refused.
     package static let rumoursMax = 64
-    /// Longest address that a rumour may tell, in bytes.
+    /// The size limit of an address in gossip.
     package static let addressBytesMax = 64
-    /// Rings on which the members of a large site find their neighbours.
+    /// The number of hash rings in the `Overlay` of a large site.
     package static let rings = 4
-    /// Most members of a site that all link with each other.
+    /// In a site of up to this size, every member links with every other.
     package static let fullMeshMax = 2 * rings + 1
-    /// Datagrams that may overtake each other.
+    /// How far datagrams may be reordered before they are rejected as replays.
     package static let replayWindow: UInt64 = 64
 }
 
-/// When a member does things by itself, and how much it keeps: each node's own affair.
+/// Timeouts and limits that a node can change without affecting compatibility.
 ///
 /// Sources: Das et al., "SWIM", DSN 2002; Dadgar et al., "Lifeguard", DSN-W 2018.
 package struct MembershipTuning: Sendable {
-    /// The pause between two probes.
+    /// SWIM's protocol period: the time between two routine probes.
     package var period = Duration.seconds(1)
-    /// How long a direct answer may take before others are asked to try.
+    /// How long to wait for a direct ack before probing through relays.
     package var timeout = Duration.milliseconds(500)
-    /// The same for a suspect, an accused member, and one whose link has just broken off; and how
-    /// long who asks for others waits before it says that it got no answer.
+    /// The same for a member that is suspect or accused, or whose link has just broken. A relay
+    /// also waits this long before it sends a nack.
     package var urgentTimeout = Duration.milliseconds(200)
-    /// How many others are asked to try.
+    /// The number of relays of an indirect probe.
     package var relays = 3
-    /// A suspicion that enough others share lasts so long, times log₁₀ of the members.
+    /// The minimum suspicion timeout, which is multiplied by log₁₀ of the number of members.
     package var suspicion = Duration.seconds(2)
-    /// A suspicion that nobody shares lasts so many times longer.
+    /// An unconfirmed suspicion lasts this many times longer.
     package var suspicionFactor = 6
-    /// How many other accusers bring a suspicion to its shortest.
+    /// How many confirmations reduce the suspicion timeout to its minimum.
     package var accusers = 3
-    /// How long a neighbour is taken to be alive that only others have told of.
+    /// How long a neighbour counts as alive on gossip alone before it is probed.
     package var strangerMax = Duration.seconds(5)
-    /// How long others are believed that a member answers them, after it last proved it itself.
+    /// How long relayed acks are trusted after a member's last own proof of liveness.
     package var relayTrust = Duration.seconds(10)
-    /// How long a member may then take to prove it.
+    /// How long the member then has to supply a new proof.
     package var proofPatience = Duration.seconds(3)
-    /// How long a dial to a suspect may take until it counts as one in vain.
+    /// The timeout of a dial to a suspect.
     package var reachMax = Duration.seconds(10)
-    /// The highest score of bad local health; each point adds one to every timeout.
+    /// The worst local health score. Probe timeouts are multiplied by one plus the score.
     package var healthMax = 8
-    /// A pause between two ticks after which this node doubts itself before it doubts others.
+    /// A longer gap between ticks means that this process was paused, and must not blame its peers.
     package var pauseMax = Duration.seconds(3)
-    /// The first pause between two tries to reach a member that is away; it doubles.
+    /// The initial backoff between probes of an unreachable member. It doubles each time.
     package var awayPause = Duration.seconds(2)
-    /// The longest such pause.
     package var awayPauseMax = Duration.seconds(60)
-    /// The least pause between two answers to rumours about this node itself.
+    /// The minimum time between two refutations of accusations against this node.
     package var refutePause = Duration.milliseconds(200)
-    /// A rumour is told so many times, times log₁₀ of the members, rounded up.
+    /// A rumour is piggybacked this many times per decimal digit of the number of members.
     package var retellings = 4
-    /// Most rumours that wait to be told along.
+    /// The maximum number of rumours that wait to be piggybacked.
     package var rumoursWaiting = 4096
-    /// Most vouches that wait for a certificate.
+    /// The maximum number of vouches that wait for a certificate.
     package var vouchesWaiting = 1024
-    /// Most members of the own site whose vouches for one subject are kept.
+    /// The maximum number of neighbours whose vouches for one subject are stored.
     package var vouchers = 64
-    /// Most probes made for others at once.
+    /// The maximum number of probes that this node relays at once.
     package var relayedMax = 64
 
-    /// The defaults.
     package init() {}
 }

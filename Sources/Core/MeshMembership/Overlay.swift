@@ -3,13 +3,12 @@
 internal import MeshCore
 internal import MeshCrypto
 
-/// Whom a member of a large site links with: its two neighbours on each of four rings.
+/// Chooses the links of a member of a large site: its two neighbours on each of four hash rings.
 ///
-/// Every member knows every other, so neighbours need not be negotiated: a hash puts each member
-/// on each ring, and all who know the same members agree. Four rings in random order together are
-/// an expander (Law and Siu, "Distributed Construction of Random Expander Networks", INFOCOM 2003):
-/// eight links a member, few hops between any two, and a member that goes changes only its
-/// neighbours' links.
+/// Every member knows every other, so neighbours need not be negotiated: nodes with the same member
+/// list compute the same rings. Four random rings form an expander graph (Law and Siu, "Distributed
+/// Construction of Random Expander Networks", INFOCOM 2003). Each member has up to eight links, any
+/// two members are few hops apart, and a departure changes only the neighbours' links.
 struct Overlay: Sendable {
     private struct Seat: Sendable {
         let position: UInt64
@@ -34,10 +33,10 @@ struct Overlay: Sendable {
         insert(own)
     }
 
-    /// Members on the rings, this one among them.
+    /// The number of members, including this node.
     var count: Int { positions.count }
 
-    /// Whether the members are more than would all link with each other.
+    /// Whether the site has too many members for a full mesh of links.
     var isLargeSite: Bool { count > MembershipSpecification.fullMeshMax }
 
     private func hashes(of node: NodeID) -> [UInt64] {
@@ -70,13 +69,13 @@ struct Overlay: Sendable {
         neighbours = neighbours(of: own)
     }
 
-    /// Whether this node and another, there or not, are neighbours.
+    /// Whether a node is a neighbour of this one, or would be if it were inserted.
     func isNeighbour(_ node: NodeID) -> Bool {
         if positions[node] != nil { return neighbours.contains(node) }
         return neighbours(of: node).contains(own)
     }
 
-    /// The first seat on a ring that is not before a node's.
+    /// Finds by binary search the first entry of a ring that is not before the node's position.
     private func index(_ ring: Int, _ position: UInt64, node: NodeID) -> Int {
         var (low, high) = (0, rings[ring].count)
         while low < high {
@@ -90,7 +89,7 @@ struct Overlay: Sendable {
         return low
     }
 
-    /// The neighbours of a node, or those that it would have if it were there.
+    /// The neighbours of a node, or those that it would have if it were inserted.
     func neighbours(of node: NodeID) -> Set<NodeID> {
         var found: Set<NodeID> = []
         for (ring, position) in hashes(of: node).enumerated() {

@@ -3,7 +3,7 @@
 internal import MeshCore
 internal import MeshCrypto
 
-/// Signs this node's presences, each with a higher version than the last.
+/// Signs this node's presences (liveness statements), each with a higher version than the last.
 struct OwnPresence: Sendable {
     private(set) var presence: Presence
     private let key: SigningKey

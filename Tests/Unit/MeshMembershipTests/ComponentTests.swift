@@ -40,7 +40,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
 }
 
 @Suite struct `The member table` {
-    @Test func `keeps its indexes in step with a member's state`() {
+    @Test func `keeps its indexes consistent with a member's state`() {
         var table = makeTable()
         #expect(table.overlay.count == 3 && table.suspectOrAway.isEmpty)
         table.setState(.suspect, of: id(1), now: at(1))

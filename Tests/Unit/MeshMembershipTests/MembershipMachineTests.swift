@@ -25,18 +25,18 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         return suspicion.timeout(scale: 1, witnesses: witnesses, tuning)
     }
 
-    @Test func `lasts the less the more accuse, and no less than its shortest`() {
+    @Test func `times out sooner with more accusers, down to a minimum`() {
         let alone = lasting([1], witnesses: 8)
         #expect(alone == tuning.suspicion * tuning.suspicionFactor)
         let shared = lasting([1, 2], witnesses: 8)
         #expect(shared < alone)
         #expect(lasting([1, 2, 3, 4], witnesses: 8) == tuning.suspicion)
         #expect(lasting([1, 2, 3, 4, 5, 6, 7], witnesses: 8) == tuning.suspicion)
-        // Where nobody else could accuse there is nothing to wait for.
+        // Without other members there are no confirmations to wait for.
         #expect(lasting([1], witnesses: 0) == tuning.suspicion)
     }
 
-    @Test func `counts an accuser once, and forgets all who were wrong`() {
+    @Test func `counts each accuser once, until the accusers are cleared`() {
         var suspicion = Suspicion()
         let (isFirst, isSecond) = (
             suspicion.accuse(by: 5, tuning), suspicion.accuse(by: 5, tuning)
@@ -46,7 +46,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         #expect(suspicion.isNews(5, tuning))
     }
 
-    @Test func `does not run out while this process stood still`() {
+    @Test func `does not count the time for which this process was paused`() {
         var suspicion = Suspicion()
         suspicion.begin(at(0))
         #expect(suspicion.hasExpired(at(10), timeout: .seconds(10)))
@@ -55,7 +55,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         #expect(suspicion.hasExpired(at(18), timeout: .seconds(10)))
     }
 
-    @Test func `takes a dial of which nothing is heard for one in vain`() {
+    @Test func `times out a dial that reports no result`() {
         var suspicion = Suspicion()
         #expect(suspicion.dial(at(0), tuning) == .none)
         suspicion.beginDial(at(0))
@@ -90,7 +90,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         return probes
     }
 
-    @Test func `are one a member, of which only an urgent one takes the place of another`() {
+    @Test func `are limited to one per member, and only an urgent one replaces another`() {
         var probes = asked()
         let hasRoom = [node(1), node(2)].map { probes.makeRoom(for: $0, .routine) }
         #expect(hasRoom == [false, true])
@@ -101,34 +101,34 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         #expect(!isUrgentTwice)
     }
 
-    @Test func `go to others after a timeout, once, and fail after another`() {
+    @Test func `go through relays after one timeout, and fail after a second`() {
         var probes = asked()
         guard case .waiting = probes.advance(7, at(0.4)) else {
-            Issue.record("too early")
+            Issue.record("the direct phase ended too early")
             return
         }
         guard case .needsRelays = probes.advance(7, at(0.5)) else {
-            Issue.record("nobody else was asked")
+            Issue.record("no relays were requested")
             return
         }
         probes.setRelays([node(2), node(3)], of: 7)
         guard case .waiting = probes.advance(7, at(0.9)) else {
-            Issue.record("twice")
+            Issue.record("relays were requested twice")
             return
         }
-        // A datagram may come twice.
+        // A datagram may be duplicated.
         for _ in 0..<2 { probes.recordNack(7, from: node(2)) }
         probes.recordNack(7, from: node(4))
         guard case .failed(let probe) = probes.advance(7, at(1)) else {
-            Issue.record("did not fail")
+            Issue.record("the probe did not fail")
             return
         }
-        // The other one did not even say that it had no answer.
+        // Relay 3 sent no nack.
         #expect(probe.missedNacks == 1)
         #expect(probes.sequences.isEmpty)
     }
 
-    @Test func `are answered by those alone who were asked`() {
+    @Test func `accept acks only from the target and the chosen relays`() {
         var probes = asked()
         #expect(probes.target(of: 7, acknowledgedBy: node(2)) == nil)
         _ = probes.advance(7, at(0.5))
@@ -138,15 +138,15 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         #expect(probes.target(of: 8, acknowledgedBy: node(1)) == nil)
     }
 
-    @Test func `to a member that is away are not passed on`() {
+    @Test func `use no relays for a member that is away`() {
         var probes = asked(.recovery)
         guard case .waiting = probes.advance(7, at(0.6)) else {
-            Issue.record("passed on")
+            Issue.record("relays were requested")
             return
         }
     }
 
-    @Test func `on behalf of others are refused once and answered by their target alone`() {
+    @Test func `for another member are nacked once, and completed only by the target's ack`() {
         var requests = RelayedProbes(capacity: 1)
         requests.start(7, node(1), for: node(2), under: 40, tuning: tuning, now: at(0))
         #expect(requests.isFull)
@@ -160,8 +160,8 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
     }
 }
 
-@Suite struct `The order in which members are asked` {
-    @Test func `gives each its turn before any has a second`() {
+@Suite struct `The probe schedule` {
+    @Test func `visits every member once per round`() {
         var (order, entropy) = (ProbeOrder(), SeededGenerator(seed: 4))
         let none = order.next()
         #expect(none == nil)
@@ -174,7 +174,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         }
     }
 
-    @Test func `tries one that is away ever more seldom, and for ever`() {
+    @Test func `retries an unreachable member indefinitely, with capped backoff`() {
         var entropy = SeededGenerator(seed: 4)
         var retry = AwayRetry(at(0))
         #expect(retry.isDue(at(0)))
@@ -186,12 +186,12 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
     }
 }
 
-@Suite struct `What a member tells` {
+@Suite struct `Membership gossip` {
     private func rumour(_ number: UInt64) -> Rumour {
         .away(number, .init(incarnation: 1, counter: 1), by: 1)
     }
 
-    @Test func `goes to those first whom it was told least, and so many times`() {
+    @Test func `is piggybacked least-sent first, up to a retransmission limit`() {
         var queue = PiggybackQueue(capacity: 2)
         let added = [1, 2, 3].map { queue.add(rumour($0)) }
         #expect(added == [true, true, false])
@@ -199,14 +199,14 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         #expect(queue.leastSentFirst.map(\.subject) == [2, 1])
         queue.recordSent(1, limit: 2)
         #expect(queue.leastSentFirst.map(\.subject) == [2])
-        // Newer words about the same are told anew, whatever room there is.
+        // A rumour replaces the queued one about the same subject.
         let isAddedAnew = queue.add(rumour(2))
         #expect(isAddedAnew)
         queue.remove(2)
         #expect(queue.leastSentFirst.isEmpty)
     }
 
-    @Test func `before its subject is known waits, the newest of each, within a limit`() {
+    @Test func `defers the newest vouch of each signer for an unknown node, up to a limit`() {
         var few = MembershipTuning()
         few.vouchesWaiting = 2
         var deferred = DeferredGossip(few)
@@ -226,7 +226,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         #expect(left.isEmpty)
     }
 
-    @Test func `of a copy of a linked member reach the member, which goes on from there`() {
+    @Test func `about a clone is sent to the original member, which supersedes it`() {
         func machine(_ number: UInt8) -> Membership {
             Membership(
                 .init(key: key(number), mesh: mesh, site: "s1", isCentral: false),
@@ -252,7 +252,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         #expect(original.presence.version > copy.version)
     }
 
-    @Test func `that a node is there is kept from each teller until it is known or taken back`() {
+    @Test func `defers each sender's presence of an unknown node until taken or retracted`() {
         var few = MembershipTuning()
         few.rumoursWaiting = 3
         var deferred = DeferredGossip(few)
@@ -262,7 +262,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
             wan: .untried, priority: 0, port: 1)
         let hadRoom = [1, 2, 2, 3].map { deferred.add(presence, at: nil, from: node($0)) }
         #expect(hadRoom == [true, true, true, true])
-        // A fourth has no room before one is taken back.
+        // A fourth sender fits only after a retraction.
         let isFull = !deferred.add(presence, at: nil, from: node(4))
         deferred.retract(subject.short, from: node(2))
         let hasRoom = deferred.add(presence, at: nil, from: node(4))
@@ -272,7 +272,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         #expect(left.isEmpty)
     }
 
-    @Test func `of a far member counts though it came before the far member was known`() {
+    @Test func `applies a vouch that arrived before its subject was admitted`() {
         let own = key(1)
         var member = Membership(
             .init(key: own, mesh: mesh, site: "s1", isCentral: false),
@@ -285,7 +285,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
             subject: far.publicKey.node, .there)
         _ = member.takeEffects()
         member.hear(.vouch(vouch), from: neighbour.publicKey.node, at(1))
-        // Its own words may be old news to all, so that nobody tells them again.
+        // The certificate must be requested, because the subject's presence may never be resent.
         let wanted = member.takeEffects().contains { effect in
             guard case .wantCertificate(let node, let teller) = effect else { return false }
             return node == far.publicKey.node && teller == neighbour.publicKey.node
@@ -295,7 +295,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         #expect(member.member(far.publicKey.node)?.state == .alive)
     }
 
-    @Test func `of a far member that falls silent puts it in doubt until somebody hears it`() {
+    @Test func `marks a silent remote member as doubtful until a neighbour reaches it`() {
         func id(_ number: UInt8) -> NodeID { key(number).publicKey.node }
         func machine(_ number: UInt8) -> Membership {
             var member = Membership(
@@ -324,7 +324,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         gateway.note(id(9), isSilent: true, now: at(2))
         pass(&gateway, 1)
         #expect(third.member(id(9))?.state == .alive && third.member(id(9))?.isDoubtful == true)
-        // Another server of the site is linked with it too, and hears it.
+        // Another server of the site links with the central server.
         other.linked(id(9), host: "hq", now: at(3))
         other.hear(.presence(centre, address: nil), from: id(9), at(3))
         pass(&other, 2)
@@ -332,15 +332,15 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
     }
 }
 
-@Suite struct `A neighbour that others alone tell of` {
-    @Test func `is taken for away, and for no gateway, where nothing is ever heard of it`() {
+@Suite struct `A neighbour known only from gossip` {
+    @Test func `becomes away and loses the gateway role if it never responds`() {
         var member = Membership(
             .init(key: key(1), mesh: mesh, site: "s1", isCentral: false),
             incarnation: Incarnation(1), port: 7374, seed: 1, now: at(0))
         let (centre, ghost) = (key(2), key(3))
         member.admit(centre.publicKey.node, site: "hq", isCentral: true, now: at(0))
         member.linked(centre.publicKey.node, host: "hq", now: at(0))
-        // It was switched off for good; the centre still has its last words.
+        // It was switched off permanently, but the centre still has its last presence.
         let words = Presence(
             key: ghost, mesh: mesh, version: .init(incarnation: 1, counter: 1), status: .alive,
             wan: .linked, priority: 255, port: 7374)
@@ -360,8 +360,8 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
     }
 }
 
-@Suite struct `A member that is slow` {
-    @Test func `is patient with others until it does well again`() {
+@Suite struct `The local health multiplier` {
+    @Test func `lengthens timeouts, and stays within its bounds`() {
         var health = LocalHealth(scoreMax: 3)
         #expect(health.scaled(.seconds(1)) == .seconds(1))
         health.setWorst()

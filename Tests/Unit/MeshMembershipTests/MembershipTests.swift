@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct `Members of a site` {
     @Test(arguments: 0..<10)
-    func `know within three seconds that one was killed, and at once that it is back`(seed: UInt64)
+    func `detect a crash within three seconds, and a restart within one`(seed: UInt64)
     {
         var site = VirtualSite(seed: seed)
         site.add(3)
@@ -28,7 +28,7 @@ import Testing
         #expect(site.falseAways == 0)
     }
 
-    @Test func `take nobody for away where three datagrams of ten are lost`() {
+    @Test func `declare no running member away at 30 percent packet loss`() {
         for seed in 0..<3 as Range<UInt64> {
             var site = VirtualSite(seed: seed)
             site.add(10)
@@ -40,7 +40,7 @@ import Testing
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `ask a suspect as long as they suspect it, also where no link is left to ask on`() {
+    func `keep probing a suspect, so that packet loss without links causes no false away`() {
         for seed in 0..<3 as Range<UInt64> {
             var site = VirtualSite(seed: seed)
             site.add(6)
@@ -56,7 +56,7 @@ import Testing
         }
     }
 
-    @Test func `do not keep a dead one for alive because another says that he answers`() {
+    @Test func `detect a dead member even if a relay forges acks for it`() {
         for count in [3, 6] {
             var site = VirtualSite(seed: 6)
             site.add(count)
@@ -70,7 +70,7 @@ import Testing
         }
     }
 
-    @Test func `believe each other that one is there whom they cannot reach themselves`() {
+    @Test func `keep a member alive that they can reach only through relays`() {
         var site = VirtualSite(seed: 7)
         site.add(5)
         site.linkAll()
@@ -78,7 +78,7 @@ import Testing
         site.broken = [[0, 2]]
         site.unlink([0, 2])
         site.run(.seconds(600))
-        // An answer by way of another may come too late for one question, and refutes the next.
+        // A relayed ack may be too late for one probe, which causes a brief suspicion.
         #expect(site.falseAways == 0 && site.suspicions < 10)
         #expect(site.state(of: 2, at: 0) == .alive && site.state(of: 0, at: 2) == .alive)
         let challenges = site.hosts[0].machine.counters[.challenged]
@@ -86,7 +86,7 @@ import Testing
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `find each other again after any time apart, also when they began apart`() {
+    func `converge after a long network partition, even if they started partitioned`() {
         var site = VirtualSite(seed: 1)
         site.add(6)
         site.cut([0, 1, 2])
@@ -105,7 +105,7 @@ import Testing
         site.run(.seconds(3600))
         #expect(site.state(of: 4, at: 0) == .away)
         site.heal()
-        // Away members are tried for ever: no link is needed to find them.
+        // Away members are probed indefinitely, so no link is needed to find them.
         site.run(.seconds(90))
         for one in 0..<6 {
             for other in 0..<6 where one != other {
@@ -114,7 +114,7 @@ import Testing
         }
     }
 
-    @Test func `are not accused by one that was stopped for a minute`() {
+    @Test func `are not declared away by a member that was paused for a minute`() {
         var site = VirtualSite(seed: 2)
         site.add(5)
         site.linkAll()
@@ -129,12 +129,12 @@ import Testing
         #expect(site.hosts[3].machine.counters[.paused] == 1)
     }
 
-    @Test func `believe no accusation that they can check, and none forged or of the past`() {
+    @Test func `stay alive despite a flood of false accusations`() {
         var site = VirtualSite(seed: 4)
         site.add(5)
         site.linkAll()
         site.run(.seconds(5))
-        // One of them says of everybody, over and over, that they are away, in several names.
+        // Member 4 repeatedly reports the others as away, in the names of several accusers.
         for round in 0..<200 {
             for victim in 0..<4 {
                 guard let version = site.hosts[0].machine.member(site.id(victim))?.presence?.version
@@ -173,7 +173,7 @@ import Testing
         #expect(site.hosts[0].machine.counters[.presenceForged] == 1)
     }
 
-    @Test func `take a member's words from itself alone, also at the end of all counting`() throws {
+    @Test func `accept only a validly signed presence, even at the highest version`() throws {
         var site = VirtualSite(seed: 5)
         site.add(3)
         site.linkAll()
@@ -191,13 +191,13 @@ import Testing
             wan: .untried, priority: 0, port: 1)
         site.hosts[0].machine.hear(.presence(own, address: nil), from: site.id(2), site.now)
         #expect(site.state(of: 1, at: 0) == .left)
-        // An accusation of a life that nobody had changes nothing.
+        // An accusation of a version that the member never announced is ignored.
         let accusation = Rumour.suspect(site.id(0).short, last, by: site.id(2).short)
         site.hosts[0].machine.hear(accusation, from: site.id(2), site.now)
         #expect(site.hosts[0].machine.counters[.accusedOfThePast] == 1)
     }
 
-    @Test func `vouch for their site to the centre, and tell other sites nothing of it`() {
+    @Test func `are visible to the centre but not to other sites`() {
         var site = VirtualSite(seed: 6)
         site.add(1, site: "hq", isCentral: true)
         site.add(3, site: "s1")
@@ -213,7 +213,7 @@ import Testing
         site.run(.seconds(4))
         #expect(site.state(of: 3, at: 0) == .away)
         #expect(site.state(of: 2, at: 0) == .alive)
-        // With the link to the site goes what is known of it.
+        // When the site's only WAN link ends, its members and the centre see each other as away.
         site.unlink([0, 1])
         site.run(.seconds(1))
         #expect(site.state(of: 1, at: 0) == .away && site.state(of: 2, at: 0) == .away)
@@ -221,12 +221,12 @@ import Testing
         #expect(site.state(of: 5, at: 0) == .alive)
     }
 
-    @Test func `of a large site know of another through its gateways, one after the other`() {
+    @Test func `track the centre through successive gateways in a large site`() {
         var site = VirtualSite(seed: 11)
         site.dials = false
         site.add(1, site: "hq", isCentral: true)
         site.add(14, site: "s1")
-        // A chain, so that all but one hear only from neighbours what the gateway knows.
+        // The members form a ring, so most learn of the centre only through their neighbours.
         for host in 1..<14 { site.link(host, host + 1) }
         site.link(14, 1)
         site.link(0, 1)
@@ -235,7 +235,7 @@ import Testing
             (1...14).count { site.hosts[$0].isUp && site.state(of: 0, at: $0) == state }
         }
         #expect(seen(.alive) == 14)
-        // Another gateway links before the first gives way; then its line is cut.
+        // A second gateway links before the first unlinks, and later loses its link too.
         site.link(0, 7)
         site.run(.seconds(2))
         site.unlink([0, 1])
@@ -247,7 +247,7 @@ import Testing
         site.link(0, 4)
         site.run(.seconds(2))
         #expect(seen(.alive) == 14)
-        // What a dead gateway vouched for goes with it, and nobody else can vouch in its name.
+        // A vouch cannot be forged, and a dead gateway's vouches expire.
         let forger = site.hosts[5]
         let forged = Vouch(
             key: forger.key, mesh: TestMesh.bytes(1, 1),
@@ -259,7 +259,7 @@ import Testing
         #expect(seen(.away) == 13)
     }
 
-    @Test func `send no more as they become more`() {
+    @Test func `each send datagrams at a rate independent of the site's size`() {
         var rates: [Double] = []
         for count in [5, 20, 40] {
             var site = VirtualSite(seed: 3)
@@ -279,7 +279,7 @@ import Testing
         Set(site.hosts.filter(\.isUp).map(\.machine.gateway))
     }
 
-    @Test func `is one and the same for all, and another when it is gone or its path is broken`() {
+    @Test func `is agreed by all members, and replaced if it dies or loses its uplink`() {
         for seed in 0..<5 as Range<UInt64> {
             var site = VirtualSite(seed: seed)
             site.add(4)
@@ -289,7 +289,7 @@ import Testing
             guard
                 let first = site.hosts.indices.first(where: { site.id($0) == gateways(site).first })
             else { return }
-            // Its path is broken: another takes over, and keeps it when the first is mended.
+            // Its uplink fails. Another member takes over, and stays gateway after the repair.
             site.hosts[first].machine.declare(wan: .broken, now: site.now)
             site.run(.seconds(1))
             #expect(gateways(site).count == 1 && !gateways(site).contains(site.id(first)))
@@ -309,7 +309,7 @@ import Testing
         }
     }
 
-    @Test func `is chosen in a cut site too, and agreed on again when it heals`() {
+    @Test func `is elected on each side of a network partition, and converges afterwards`() {
         var site = VirtualSite(seed: 9)
         site.add(6)
         site.linkAll()
@@ -336,7 +336,7 @@ import Testing
         }
     }
 
-    @Test func `opens once, and in any order within its window`() throws {
+    @Test func `is accepted only once, in any order within the replay window`() throws {
         var pair = Pair()
         var sealed: [[UInt8]] = []
         for index in 0..<100 as Range<UInt8> {
@@ -352,7 +352,7 @@ import Testing
         }
     }
 
-    @Test func `is dropped when any byte of it is changed, cut off or added`() throws {
+    @Test func `is dropped if it is modified, truncated or extended`() throws {
         var pair = Pair()
         let datagram = pair.sender.seal([1, 2, 3], to: pair.other)
         let sealed = try #require(datagram)
@@ -373,7 +373,7 @@ import Testing
     }
 
     @Test
-    func `with more rumours than its limit is refused, one of an unknown kind is passed over`()
+    func `is refused with too many rumours, and has rumours of unknown kinds skipped`()
         throws
     {
         let head: [UInt8] = [1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]
@@ -385,7 +385,7 @@ import Testing
         #expect(throws: WireError.self) { try ProbeMessage(decoding: head + [1, 2, 3, 7, 7, 7]) }
     }
 
-    @Test func `is read as it was written`() throws {
+    @Test func `round-trips through its encoding`() throws {
         let key = TestMesh.key(4, 4)
         let presence = Presence(
             key: key, mesh: TestMesh.bytes(9, 9), version: .init(incarnation: 7, counter: 8),

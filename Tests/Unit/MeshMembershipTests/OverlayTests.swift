@@ -32,7 +32,7 @@ import Testing
         }
     }
 
-    @Test func `connect all within few steps, also when a third of them is gone`() {
+    @Test func `connect all members within seven hops, even if a third have failed`() {
         let count = 200
         let whole = overlay(0, of: count)
         let gone = Set((0..<count).filter { $0 % 3 == 1 }.map(node))
@@ -52,7 +52,7 @@ import Testing
         }
     }
 
-    @Test func `say who would be the neighbours of one that is not there`() {
+    @Test func `predict the neighbours of a node that is not a member`() {
         var overlay = overlay(0, of: 50)
         let before = overlay.neighbours(of: node(7))
         overlay.remove(node(7))

@@ -5,8 +5,8 @@ import MeshCrypto
 @testable import MeshMembership
 import MeshTesting
 
-/// Members in virtual time: real machines, a network that loses, delays and cuts, links that do not
-/// lose but break.
+/// Runs real `Membership` state machines in virtual time. Datagrams can be lost, delayed or blocked
+/// by a partition. Links lose nothing, but can break.
 struct VirtualSite {
     struct Host {
         var machine: Membership
@@ -16,7 +16,7 @@ struct VirtualSite {
         var incarnation: UInt64
         var isUp = true
         var isPaused = false
-        /// Says of everybody it is asked about that they answered.
+        /// Whether it forges an ack for every ping request.
         var isLiar = false
     }
 
@@ -42,9 +42,10 @@ struct VirtualSite {
     var datagrams = 0
     var bytes = 0
     var suspicions = 0
+    /// How often a running member was declared away.
     var falseAways = 0
     var dials = true
-    /// Pairs between which nothing passes.
+    /// The pairs of hosts that cannot reach each other.
     var broken: Set<[Int]> = []
     private var cut: (Int, Int) -> Bool = { _, _ in false }
     private var packets: [Packet] = []
@@ -87,7 +88,7 @@ struct VirtualSite {
         hosts[host].machine.member(id(other))?.state
     }
 
-    /// Links two hosts: certificates, keys and tables change hands.
+    /// Links two hosts, which admit each other and exchange keys and member tables.
     mutating func link(_ one: Int, _ other: Int) {
         guard hosts[one].isUp, hosts[other].isUp, !isCut(one, other), !isCut(other, one),
             links.insert([min(one, other), max(one, other)]).inserted
@@ -125,7 +126,7 @@ struct VirtualSite {
         }
     }
 
-    /// The host is gone at once; the others' links to it break.
+    /// Crashes a host, which breaks its links.
     mutating func kill(_ host: Int) {
         hosts[host].isUp = false
         for pair in links.filter({ $0.contains(host) }).sorted(by: {
@@ -135,7 +136,7 @@ struct VirtualSite {
         }
     }
 
-    /// The host comes up again with nothing but its key.
+    /// Restarts a host with no state except its key.
     mutating func restart(_ host: Int) {
         hosts[host].incarnation += 1 << 32
         hosts[host].machine = machine(
@@ -143,7 +144,7 @@ struct VirtualSite {
         hosts[host].isUp = true
     }
 
-    /// Cuts datagrams and breaks links between two groups.
+    /// Blocks datagrams and breaks links between a group and all other hosts.
     mutating func cut(_ group: Set<Int>) {
         cut = { one, other in group.contains(one) != group.contains(other) }
         for pair in links.sorted(by: { $0.lexicographicallyPrecedes($1) })
@@ -178,7 +179,7 @@ struct VirtualSite {
         }
     }
 
-    /// Every host tries those that it knows and is not linked with.
+    /// Makes every host dial the known members with which it has no link.
     private mutating func dial() {
         for one in hosts.indices where hosts[one].isUp && !hosts[one].isPaused {
             for member in hosts[one].machine.members where !member.isLinked {
@@ -210,7 +211,7 @@ struct VirtualSite {
         }
     }
 
-    /// Says of whoever is asked about that it answered.
+    /// Responds to a ping request with an ack, without probing the target.
     private mutating func lie(_ liar: Int, about datagram: [UInt8]) {
         var keys = hosts[liar].machine.keys
         guard let (asker, payload) = try? keys.open(datagram),

@@ -10,7 +10,7 @@ struct AwayRetry: Sendable {
     /// A member that was never tried is tried at once.
     init(_ now: Instant) { next = now }
 
-    /// The member has gone away just now.
+    /// Resets the backoff when the member becomes unreachable.
     mutating func begin(_ now: Instant, _ tuning: MembershipTuning) {
         tries = 0
         next = now.advanced(by: tuning.awayPause)
@@ -18,7 +18,7 @@ struct AwayRetry: Sendable {
 
     func isDue(_ now: Instant) -> Bool { next <= now }
 
-    /// It is tried; the pause after it is twice that before.
+    /// Records an attempt, and doubles the backoff.
     mutating func advance(
         _ now: Instant, _ tuning: MembershipTuning, entropy: inout SeededGenerator
     ) {

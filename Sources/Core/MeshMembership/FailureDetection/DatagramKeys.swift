@@ -3,10 +3,10 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// Seals datagrams to members, and opens theirs once each.
+/// Encrypts datagrams to members, and decrypts theirs with replay protection.
 ///
-/// On every link each end sends a random key under which it will receive: only the two ends have
-/// it, so no member can speak for another, and a datagram kept from before a restart opens nothing.
+/// On every link, each end sends the random key with which it will decrypt. Only those two nodes
+/// know it, so no member can impersonate another, and datagrams from before a restart are useless.
 package struct DatagramKeys: Sendable {
     /// Why a datagram was dropped.
     package enum Refusal: String, Error, Sendable {
@@ -26,6 +26,7 @@ package struct DatagramKeys: Sendable {
         let key: Bytes32
         let peer: NodeID
         var highest: UInt64 = 0
+        /// A bitmap of received counters, in which bit n stands for `highest - n`.
         var seen: UInt64 = 0
     }
 
@@ -33,20 +34,18 @@ package struct DatagramKeys: Sendable {
     private var receiving: [UInt64: Receiving] = [:]
     private var names: [NodeID: [UInt64]] = [:]
 
-    /// No member has a key yet.
     package init() {}
 
     private static func name(_ key: Bytes32) -> UInt64 { Blake2b.hash(key.array).short }
 
-    /// Whether datagrams can be sent to a member.
     package func canSend(to node: NodeID) -> Bool { sending[node] != nil }
 
-    /// A member has told the key under which it receives.
+    /// Installs the key that a member has supplied for datagrams to it.
     package mutating func send(to node: NodeID, under key: Bytes32) {
         sending[node] = Sending(key: key, name: Self.name(key))
     }
 
-    /// This node has told a member the key under which it receives; the one before stays valid.
+    /// Installs the key that this node has supplied to a member. The previous key stays valid.
     package mutating func receive(from node: NodeID, under key: Bytes32) {
         let name = Self.name(key)
         receiving[name] = Receiving(key: key, peer: node)
@@ -55,16 +54,17 @@ package struct DatagramKeys: Sendable {
         names[node] = all
     }
 
-    /// A member has forgotten the key that it told: it stopped, left, or has begun anew.
+    /// Drops a key that the member no longer has, because it stopped, left or restarted.
     package mutating func forgetSending(to node: NodeID) { sending[node] = nil }
 
-    /// A member is none any more.
+    /// Drops all keys of a member.
     package mutating func forget(_ node: NodeID) {
         sending[node] = nil
         for name in names.removeValue(forKey: node) ?? [] { receiving[name] = nil }
     }
 
-    /// Seals a payload of at most `payloadBytesMax` bytes; nil if the member has told no key.
+    /// Encrypts a payload of at most `payloadBytesMax` bytes; nil if there is no key for the
+    /// member.
     package mutating func seal(_ payload: [UInt8], to node: NodeID) -> [UInt8]? {
         guard var pair = sending[node] else { return nil }
         pair.counter += 1
@@ -79,9 +79,7 @@ package struct DatagramKeys: Sendable {
         return writer.bytes
     }
 
-    /// Opens a datagram.
-    ///
-    /// - Returns: who sent it, and its payload.
+    /// Authenticates and decrypts a datagram, and rejects replays.
     package mutating func open(
         _ datagram: [UInt8]
     ) throws(Refusal) -> (sender: NodeID, payload: [UInt8]) {
@@ -106,7 +104,7 @@ package struct DatagramKeys: Sendable {
         return (pair.peer, payload)
     }
 
-    /// Opens a datagram and decodes its payload.
+    /// Decrypts a datagram and decodes its payload.
     mutating func openMessage(
         _ datagram: [UInt8]
     ) throws(Refusal) -> (sender: NodeID, message: ProbeMessage) {

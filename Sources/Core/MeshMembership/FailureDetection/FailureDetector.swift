@@ -5,7 +5,7 @@ internal import MeshCore
 /// SWIM's failure detector with the Lifeguard extensions, for the members of one site.
 ///
 /// It departs from both in one respect: if this node can probe a member, gossip alone never makes
-/// that member suspect or away.
+/// that member suspect or away (SWIM's dead).
 ///
 /// The caller must apply the returned actions in order before it passes the next input, because
 /// they change the member table that the detector reads.
@@ -224,7 +224,7 @@ struct FailureDetector: Sendable {
             return failed.purpose == .urgent ? probe(target, .urgent, peers: peers, now: now) : []
         }
         guard member.isActive else { return [] }
-        // This accusation must not shorten the timeout against which it is judged.
+        // Check first, because the accusation below would shorten the timeout.
         let isExpired: Bool = hasSuspicionExpired(member, table: peers.table, now: now)
         states[target]?.suspicion.recordFailedProbe()
         let actions: [Action] = suspect(member, accuser: own, now: now)

@@ -5,7 +5,7 @@ internal import MeshCore
 /// Limits how long indirect acks alone keep a member alive.
 ///
 /// A lying relay could keep a failed gateway alive. So a member that only relays can reach is
-/// challenged, through one of them, for a new presence, which no one else can sign.
+/// challenged, through one of them, for a new presence: a liveness statement that only it can sign.
 struct LivenessProof: Sendable {
     /// Whether an indirect ack counts. It still does with `needsChallenge`.
     enum Trust { case valid, needsChallenge, expired }

@@ -2,7 +2,9 @@
 
 internal import MeshCore
 
-/// Holds presences and vouches until the certificates of the nodes that they name arrive.
+/// Holds signed gossip until the certificates of the nodes that it names arrive.
+///
+/// A presence is a node's statement of its own liveness, and a vouch is one about another node.
 struct DeferredGossip: Sendable {
     struct DeferredPresence: Sendable {
         let presence: Presence
@@ -15,7 +17,8 @@ struct DeferredGossip: Sendable {
         let sender: NodeID
     }
 
-    /// Each sender's copy is kept, in order of arrival, because a sender may become a reporter.
+    /// Each sender's copy is kept, in order of arrival, because each may be separate evidence that
+    /// the node is reachable; see `RemoteLiveness`.
     private var presences: [NodeID: [DeferredPresence]] = [:]
     private var presenceCount: Int = 0
     private var vouches: [DeferredVouch] = []

@@ -2,9 +2,9 @@
 
 internal import MeshCore
 
-/// Decides who is sent which rumours.
+/// Decides which members are sent each membership update (rumour).
 ///
-/// News is flooded over links at once, and also piggybacked on probes as in SWIM (§4.1). Only
+/// Updates are flooded over links at once, and also piggybacked on probes as in SWIM (§4.1). Only
 /// piggybacking needs state.
 struct Gossip: Sendable {
     private var queue: PiggybackQueue

@@ -3,33 +3,32 @@
 package import MeshCore
 package import MeshCrypto
 
-/// What a member says of itself, under its own signature: nobody else can raise or bury it.
+/// A member's signed statement of its own status, the equivalent of SWIM's alive message.
+///
+/// Because of the signature, no other node can announce that the member is alive or has left.
 package struct Presence: Hashable, Sendable {
-    /// Whether the member is there.
     package enum Status: UInt8, Sendable {
-        /// It serves.
         case alive = 0
-        /// It was stopped in good order and will be back.
+        /// It shut down gracefully, and is expected to return.
         case stopped = 1
-        /// It left the mesh for good; only a newer presence of its own revokes that.
+        /// It has left the mesh permanently. Only a newer presence reverses that.
         case left = 2
     }
 
-    /// Which of two statements is the newer: the process's incarnation, then its count.
+    /// Orders a node's statements, by incarnation and then by counter.
     package struct Version: Hashable, Comparable, Sendable {
-        /// The node's incarnation.
+        /// Increases each time the node's process starts.
         package let incarnation: UInt64
-        /// Raised by the node itself, above all to refute a rumour.
+        /// The node increments this for each statement, for example to refute a suspicion.
         package let counter: UInt64
 
-        /// Joins the two.
         package init(incarnation: UInt64, counter: UInt64) {
             self.incarnation = incarnation
             self.counter = counter
         }
 
-        /// The next count; stays at the end of the range, which only this node's own signature
-        /// can reach.
+        /// The following version. The counter saturates, which only this node's signature can
+        /// cause.
         var next: Version {
             Version(
                 incarnation: incarnation, counter: counter == .max ? .max : counter + 1)
@@ -42,16 +41,15 @@ package struct Presence: Hashable, Sendable {
             Version(incarnation: incarnation, counter: min(counter, .max - 64) + 64)
         }
 
-        /// Earlier is less.
         package static func < (lhs: Version, rhs: Version) -> Bool {
             lhs.incarnation != rhs.incarnation
                 ? lhs.incarnation < rhs.incarnation : lhs.counter < rhs.counter
         }
     }
 
-    /// How the member's own path to other sites does.
+    /// The state of the member's own connectivity to other sites.
     package enum WAN: UInt8, Sendable {
-        /// It tried, and reaches nobody.
+        /// It has tried to reach another site, and failed.
         case broken = 0
         /// It has had no reason to try.
         case untried = 1
@@ -59,24 +57,19 @@ package struct Presence: Hashable, Sendable {
         case linked = 2
     }
 
-    /// Who speaks.
     package let node: NodeID
-    /// Which of its statements this is.
     package let version: Version
-    /// Whether it is there.
     package let status: Status
-    /// Its path to other sites.
     package let wan: WAN
-    /// How much it wants to be its site's gateway; more is more.
+    /// Its priority in the site's gateway election. The highest wins.
     package let priority: UInt8
-    /// Where it listens, TCP and UDP.
+    /// The port on which it listens, for both TCP and UDP.
     package let port: UInt16
-    /// Its signature.
     package let signature: Signature
 
     private static let bodyByteCount = 53
 
-    /// Speaks for the node that holds `key`.
+    /// Creates and signs a presence of the node that owns `key`.
     package init(
         key: SigningKey, mesh: MeshID, version: Version, status: Status, wan: WAN,
         priority: UInt8, port: UInt16
@@ -113,7 +106,7 @@ package struct Presence: Hashable, Sendable {
             + signature.bytes
     }
 
-    /// Reads the fields; `isAuthentic` says whether the node said them.
+    /// Decodes the fields without verifying the signature; see `isAuthentic`.
     package init(from reader: inout WireReader) throws(WireError) {
         node = try reader.bytes32()
         version = Version(incarnation: try reader.u64(), counter: try reader.u64())

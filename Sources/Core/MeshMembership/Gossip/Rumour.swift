@@ -2,7 +2,7 @@
 
 package import MeshCore
 
-/// The first eight bytes of a node's identity: a name short enough for datagrams.
+/// The first eight bytes of a node ID, which save space in datagrams.
 package typealias ShortID = UInt64
 
 extension FixedBytes {
@@ -10,15 +10,15 @@ extension FixedBytes {
     package var short: ShortID { array.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
 }
 
-/// What members tell each other about members.
+/// A membership update that is spread by gossip.
 package enum Rumour: Hashable, Sendable {
-    /// A member's own words, and where the teller has met it; empty if it has not.
+    /// A member's signed status, with its address if the sender knows it.
     case presence(Presence, address: Address?)
-    /// The accuser has not had an answer from the subject, which so far has said `version`.
+    /// The accuser's probe of the subject failed. The version is that of the subject's presence.
     case suspect(ShortID, Presence.Version, by: ShortID)
-    /// The accuser has given the subject up until it speaks again.
+    /// The accuser has declared the subject unreachable (SWIM's dead).
     case away(ShortID, Presence.Version, by: ShortID)
-    /// A member knows at first hand of a member of another site, or does so no longer.
+    /// A member's signed statement of whether it can reach a member of another site.
     case vouch(Vouch)
 
     private enum Tag: UInt8 {
@@ -26,11 +26,11 @@ package enum Rumour: Hashable, Sendable {
         case suspect = 2
         case away = 3
         case vouch = 4
-        /// A vouch with the word *silent*: who does not know that word passes it over.
+        /// A vouch with the status `silent`. It has its own tag so that older servers skip it.
         case silence = 5
     }
 
-    /// Whom it is about.
+    /// The member that the rumour is about.
     package var subject: ShortID {
         switch self {
         case .presence(let presence, _): presence.node.short
@@ -39,7 +39,7 @@ package enum Rumour: Hashable, Sendable {
         }
     }
 
-    /// Writes tag, length, fields.
+    /// Writes the tag and the length-prefixed fields.
     package func encode(to writer: inout WireWriter) {
         var fields = WireWriter()
         let tag: Tag
@@ -47,7 +47,7 @@ package enum Rumour: Hashable, Sendable {
         case .presence(let presence, let address):
             tag = .presence
             fields.append(presence.encoded)
-            // One that is too long for a datagram is not told.
+            // An address that is too long is omitted.
             let text = address.map { Array($0.description.utf8) } ?? []
             fields.short(text.count <= MembershipSpecification.addressBytesMax ? text : [])
         case .suspect(let node, let version, let accuser):
@@ -74,7 +74,6 @@ package enum Rumour: Hashable, Sendable {
         writer.u64(accuser)
     }
 
-    /// Bytes of the encoded rumour.
     package var byteCount: Int {
         var writer = WireWriter()
         encode(to: &writer)
@@ -88,7 +87,7 @@ package enum Rumour: Hashable, Sendable {
         for rumour in some { rumour.encode(to: &writer) }
     }
 
-    /// Reads a count and so many rumours; a kind that is not known is passed over by its length.
+    /// Reads a count and that many rumours. Unknown kinds are skipped.
     package static func decode(from reader: inout WireReader) throws(WireError) -> [Rumour] {
         let count = Int(try reader.u8())
         guard count <= MembershipSpecification.rumoursMax else {
@@ -127,61 +126,5 @@ package enum Rumour: Hashable, Sendable {
             try fields.finish()
         }
         return rumours
-    }
-}
-
-/// What a datagram says.
-package struct ProbeMessage: Hashable, Sendable {
-    /// What is asked or answered.
-    package enum Kind: UInt8, Sendable {
-        /// Answer with an acknowledgement, if you are the one who is meant.
-        case ping = 1
-        /// Ping the one who is meant, and tell me.
-        case pingRequest = 2
-        /// The one who was meant is there.
-        case ack = 3
-        /// I am here; the one who was meant has not answered me.
-        case nack = 4
-    }
-
-    /// What is asked or answered.
-    package let kind: Kind
-    /// Joins question and answer.
-    package let sequence: UInt32
-    /// Who is meant.
-    package let target: ShortID
-    /// What goes along.
-    package var rumours: [Rumour]
-
-    /// Fills in a message.
-    package init(_ kind: Kind, _ sequence: UInt32, target: ShortID, rumours: [Rumour] = []) {
-        self.kind = kind
-        self.sequence = sequence
-        self.target = target
-        self.rumours = rumours
-    }
-
-    /// Bytes before the rumours.
-    static let fixedByteCount = 14
-
-    /// Kind, sequence, target, rumours.
-    package var encoded: [UInt8] {
-        var writer = WireWriter()
-        writer.u8(kind.rawValue)
-        writer.u32(sequence)
-        writer.u64(target)
-        Rumour.encode(rumours, to: &writer)
-        return writer.bytes
-    }
-
-    /// Reads all of `bytes`.
-    package init(decoding bytes: [UInt8]) throws(WireError) {
-        var reader = WireReader(bytes)
-        guard let kind = Kind(rawValue: try reader.u8()) else { throw .invalid("kind") }
-        self.kind = kind
-        sequence = try reader.u32()
-        target = try reader.u64()
-        rumours = try Rumour.decode(from: &reader)
-        try reader.finish()
     }
 }

@@ -3,33 +3,30 @@
 package import MeshCore
 package import MeshCrypto
 
-/// What a member tells its own site of a member of another, of which it knows at first hand.
-/// Signed, so that nobody can vouch in its name.
+/// A member's signed statement to its own site of whether it can reach a member of another site.
+///
+/// Members of other sites are not probed, so nodes without a WAN link rely on these statements.
 package struct Vouch: Hashable, Sendable {
-    /// How the subject is.
     package enum Word: UInt8, Sendable {
-        /// Who vouches does not know any more that it is there.
+        /// The signer no longer has evidence that the subject is reachable.
         case gone = 0
-        /// It is there.
         case there = 1
-        /// It was, and leaves the last question unanswered.
+        /// The subject was reachable, but the last ping is unanswered.
         case silent = 2
     }
 
-    /// Who vouches.
+    /// The signer.
     package let node: NodeID
-    /// Which of its vouches this is: the newer one about a subject holds.
+    /// A newer vouch replaces the signer's earlier one about the same subject.
     package let version: Presence.Version
-    /// For whom.
+    /// The member of another site.
     package let subject: NodeID
-    /// How that is.
     package let word: Word
-    /// The signature of who vouches.
     package let signature: Signature
 
     private static let bodyByteCount = 81
 
-    /// Vouches for the node that holds `key`.
+    /// Creates a vouch, signed by the node that owns `key`.
     package init(
         key: SigningKey, mesh: MeshID, version: Presence.Version, subject: NodeID, _ word: Word
     ) {
@@ -58,7 +55,7 @@ package struct Vouch: Hashable, Sendable {
         Self.body(node, version, subject: subject, word: word) + signature.bytes
     }
 
-    /// Reads the fields; `isAuthentic` says whether the node said them.
+    /// Decodes the fields without verifying the signature; see `isAuthentic`.
     package init(from reader: inout WireReader) throws(WireError) {
         node = try reader.bytes32()
         version = Presence.Version(incarnation: try reader.u64(), counter: try reader.u64())

@@ -1,18 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// User records that have yet to arrive somewhere.
+/// The number and age of user records that are waiting to be replicated.
 package struct PendingRecords: Hashable, Sendable {
     /// Records that wait this long are stuck, not in transit.
     package static let stallThreshold = Duration.seconds(15)
-    /// Nothing waits.
     package static let zero = PendingRecords(count: 0, age: .zero)
 
-    /// How many records wait.
     package var count: UInt64
     /// How long the oldest has waited.
     package var age: Duration
 
-    /// Creates a count with its age.
     package init(count: UInt64, age: Duration) { (self.count, self.age) = (count, age) }
 
     /// The total count and the greatest age of `parts`.

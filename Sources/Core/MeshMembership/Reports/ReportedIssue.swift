@@ -7,7 +7,7 @@ package struct ReportedIssue: Hashable, Sendable {
     /// The limit for the encoded issues of one report.
     package static let byteCountMax: Int = 1024
 
-    /// The code of the API.
+    /// The issue's code, as the HTTP API shows it.
     package let code: String
     /// The name of a server of the author's site; empty for the author's own health.
     package let subject: String
@@ -21,7 +21,6 @@ package struct ReportedIssue: Hashable, Sendable {
         self.details = details
     }
 
-    /// Its encoded size.
     package var byteCount: Int { code.utf8.count + subject.utf8.count + details.count + 4 }
 }
 

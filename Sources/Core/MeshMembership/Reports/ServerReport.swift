@@ -3,30 +3,26 @@
 package import MeshCore
 package import MeshCrypto
 
-/// How a server is, in its own words and under its own signature: nobody else can call it well or
-/// ill.
+/// A server's signed report of its own health and replication progress, which no relay can alter.
 ///
-/// Layout: the article `ServerReports`.
+/// The article `ServerReports` specifies the layout.
 package struct ServerReport: Hashable, Sendable {
-    /// What an operator has to look at, as a number: a later program may know more of them.
+    /// The wire code of a health issue. It is not an enum, because later releases may add codes.
     package struct Trouble: Hashable, Comparable, Sendable {
-        /// The number on the wire.
         package let rawValue: UInt8
 
-        /// Names a trouble, known here or not.
         package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-        /// Its disk has no room: it refuses writes.
+        /// Its disk is full, so it refuses writes.
         package static let diskFull = Trouble(rawValue: 1)
-        /// Its disk has little room.
         package static let diskLow = Trouble(rawValue: 2)
         /// Most of its peers agree that its clock is wrong.
         package static let clockWrong = Trouble(rawValue: 3)
-        /// Records have rotted, and wait to be fetched again.
+        /// It has corrupt records that must be fetched again from a peer.
         package static let damaged = Trouble(rawValue: 4)
         /// Another server runs with its keys: its disk was copied.
         package static let copied = Trouble(rawValue: 5)
-        /// A server at which it is to begin does not answer.
+        /// One of its seed addresses does not respond.
         package static let seedSilent = Trouble(rawValue: 6)
         /// Records written at its site are stuck on their way to the centre.
         package static let unsent = Trouble(rawValue: 7)
@@ -38,52 +34,46 @@ package struct ServerReport: Hashable, Sendable {
         package static let diskReadOnly = Trouble(rawValue: 10)
         /// Its TLS certificate expires within `ReportTuning.certificateWarning`.
         package static let certificateExpiring = Trouble(rawValue: 11)
-        /// Its TLS certificate has expired.
         package static let certificateExpired = Trouble(rawValue: 12)
         /// It cannot connect to `Content.blockedNeighbour`.
         package static let linkBlocked = Trouble(rawValue: 13)
-        /// It can open no file and accept no connection.
+        /// It has run out of file descriptors.
         package static let noDescriptors = Trouble(rawValue: 14)
         /// It cannot delete records whose time to live has passed.
         package static let expiryFailed = Trouble(rawValue: 15)
         /// It lists a file whose content was deleted.
         package static let fileMissing = Trouble(rawValue: 16)
-        /// All that this program knows.
+        /// All codes that this release knows.
         package static let all: [Trouble] = [
             diskFull, diskLow, clockWrong, damaged, copied, seedSilent, unsent, behind,
             diskStalled, diskReadOnly, certificateExpiring, certificateExpired, linkBlocked,
             noDescriptors, expiryFailed, fileMissing,
         ]
 
-        /// In the order of their numbers.
         package static func < (lhs: Trouble, rhs: Trouble) -> Bool { lhs.rawValue < rhs.rawValue }
     }
 
-    /// The disk on which a server keeps its records, in bytes.
+    /// The size of the disk that stores a server's records, in bytes.
     package struct Disk: Hashable, Sendable {
-        /// What is free.
         package var free: UInt64
-        /// What it has in all.
         package var total: UInt64
 
-        /// Describes a disk.
         package init(free: UInt64, total: UInt64) {
             self.free = free
             self.total = total
         }
     }
 
-    /// What is said.
     package struct Content: Hashable, Sendable {
-        /// The program's version, as it shows it to people.
+        /// The program's version string.
         package var program = ""
-        /// The disk; nil where it could not be asked.
+        /// Nil if the disk could not be queried.
         package var disk: Disk?
-        /// What is wrong, ascending and each once.
+        /// Sorted and without duplicates.
         package var troubles: [Trouble] = []
-        /// How many records of each scope it knows, the superseded among them.
+        /// The number of records that it knows in each scope, including superseded ones.
         package var known: [Scope: UInt64] = [:]
-        /// Whether `known` names every scope of which it knows anything.
+        /// Whether `recordCounts` lists every scope in which it has records.
         package var isWhole = true
         /// Its site's records that the centre has not confirmed; nil if it does not know.
         package var unsent: PendingRecords?
@@ -93,15 +83,14 @@ package struct ServerReport: Hashable, Sendable {
         package var declinesRelay: Bool = false
         /// When its TLS certificate expires, in seconds since 1970; nil without TLS.
         package var certificateExpiry: UInt64?
-        /// Nil if it expects no backups. This is no `Trouble`, because every site that runs an
-        /// older release would report an unknown trouble of the centre.
+        /// Nil if it expects no backups. This is not a `HealthCode`, because every site that runs
+        /// an older release would report an unknown issue at the centre.
         package var isBackupOverdue: Bool?
         /// A server of its site that answers datagrams but accepts no connection.
         package var blockedNeighbour: ShortID?
         /// The findings of its own assessment that the other fields do not convey.
         package var issues: [ReportedIssue] = []
 
-        /// Nothing is known, and nothing is wrong.
         package init() {}
 
         /// Whether both show the same health issues.
@@ -123,7 +112,7 @@ package struct ServerReport: Hashable, Sendable {
         }
     }
 
-    /// Most scopes that a report names: a central server has those of all sites.
+    /// The maximum number of scopes in a report. A central server has the scopes of all sites.
     package static let scopesMax = 64
     /// Entries of the scope list that carry the optional fields. Released servers reject any
     /// added field, but relay these and ignore them like every reserved scope.
@@ -138,16 +127,13 @@ package struct ServerReport: Hashable, Sendable {
     private static let troublesMax = 32
     private static let formatVersion: UInt8 = 1
 
-    /// Who speaks.
+    /// The server that signed the report.
     package let node: NodeID
-    /// Which of its reports this is.
     package let version: Presence.Version
-    /// What it says.
     package let content: Content
-    /// Its signature.
     package let signature: Signature
 
-    /// Speaks for the node that holds `key`.
+    /// Creates and signs a report of the node that owns `key`.
     package init(key: SigningKey, mesh: MeshID, version: Presence.Version, _ content: Content) {
         node = key.publicKey.node
         self.version = version
@@ -191,7 +177,7 @@ package struct ServerReport: Hashable, Sendable {
     /// The signed fields, then the signature.
     package var encoded: [UInt8] { Self.body(node, version, content: content) + signature.bytes }
 
-    /// Decodes a report; `isAuthentic` says whether the node said it.
+    /// Decodes a report without verifying the signature; see `isAuthentic`.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         guard try reader.u8() == Self.formatVersion else { throw .invalid("report version") }

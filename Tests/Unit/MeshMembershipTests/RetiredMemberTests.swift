@@ -4,8 +4,8 @@ import MeshCore
 import MeshMembership
 import Testing
 
-@Suite struct `A member whose name another took` {
-    @Test func `is one again once it has its name back, and where it was silent once it speaks`() {
+@Suite struct `A member that was retired because another node took its name` {
+    @Test func `is alive once reinstated if it is running, and otherwise after its restart`() {
         var site = VirtualSite(seed: 11)
         site.add(3)
         site.linkAll()
@@ -15,7 +15,7 @@ import Testing
         }
         change { $0.retire($1, now: $2) }
         site.run(.seconds(10))
-        #expect(site.state(of: 2, at: 0) == .left, "whatever it says")
+        #expect(site.state(of: 2, at: 0) == .left, "it stays left although it is running")
         change { $0.reinstate($1, now: $2) }
         #expect(site.state(of: 2, at: 0) == .alive)
         site.kill(2)

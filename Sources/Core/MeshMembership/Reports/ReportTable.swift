@@ -3,23 +3,23 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// When a server speaks of itself, and how long its words count.
+/// How often a server publishes health reports, and how long they stay valid.
 package enum ReportTuning {
-    /// How often a server looks how much it knows.
+    /// How often a server samples its own record counts.
     package static let lookInterval = Duration.seconds(5)
-    /// How often it speaks while records come.
+    /// The interval between reports while the counts change.
     package static let busyInterval = Duration.seconds(10)
-    /// How often it speaks where nothing happens.
+    /// The interval between reports while nothing changes.
     package static let quietInterval = Duration.seconds(30)
-    /// How many times more seldom a server of a large site does both: each hears all the others.
+    /// Multiplies both intervals in a large site, because every server receives every report.
     package static let wideFactor = 2
-    /// The least time between two reports of a server that are listened to.
+    /// A report that follows the same server's previous one sooner than this is dropped.
     package static let pause = Duration.seconds(1)
-    /// How often what was heard is kept for the next start.
+    /// How often received reports are saved for the next start.
     package static let keepInterval = Duration.seconds(600)
-    /// How soon a report is stored when its counts or troubles have changed.
+    /// How soon a report is saved when its counts or health issues have changed.
     package static let keepChangedInterval = Duration.seconds(60)
-    /// How old words may be and still say how a server is: two may get lost.
+    /// The age up to which a report is current. It allows for two lost reports.
     package static let freshness = Duration.seconds(90)
     /// `busyInterval`, `quietInterval` and `freshness` across a metered link.
     package static let meteredBusyInterval = Duration.seconds(60)
@@ -29,30 +29,30 @@ package enum ReportTuning {
     package static let certificateWarning = Duration.seconds(30 * 86_400)
 }
 
-/// What servers say of themselves: the newest report of each, when it was said, and what its server
-/// lacked then.
+/// Stores the newest health report of each server, and decides when this server publishes its own.
+///
+/// It also estimates each server's replication lag, by comparing the record counts in its report
+/// with periodic samples of the local counts.
 package struct ReportBook: Sendable {
-    /// A report that was heard.
     package struct Entry: Sendable {
-        /// What was said.
         package let report: ServerReport
-        /// When it was said, as far as those who passed it on told.
+        /// When it was issued, according to the age that its relays supplied.
         package let said: Instant
-        /// How many records were known here, five seconds or longer before it came, that its server
-        /// did not know; nil where that was not known.
+        /// How many records its server lacked, of those that this node had at least five seconds
+        /// before the report arrived; nil if that is unknown.
         package let lacked: UInt64?
         /// Whether it crossed a metered link on its way here.
         package var isMetered = false
 
-        /// Whether it still says how its server is.
+        /// Whether the report is recent enough to describe the server's current state.
         package func isFresh(now: Instant) -> Bool {
             now.since(said) <= (isMetered ? ReportTuning.meteredFreshness : ReportTuning.freshness)
         }
     }
 
-    /// How much was known here at one moment.
+    /// The local record counts at one moment.
     private struct Look {
-        /// By audience, since a server has few of the scopes that a central one knows.
+        /// Grouped by audience, because an edge server has few of a central server's scopes.
         let known: [Audience: [Scope: UInt64]]
         let at: Instant
 
@@ -63,10 +63,10 @@ package struct ReportBook: Sendable {
             }
         }
 
-        /// How many of these records a server of a site does not know, by its own words.
+        /// How many of these records a server lacks, according to its report.
         func lack(of content: ServerReport.Content, in site: String) -> UInt64 {
             var audiences: Set<Audience> = Set(content.known.keys.map(\.audience))
-            // Who is of a group is not known by its site.
+            // The site does not show a server's groups, so only those that it reports count.
             if content.isWhole { audiences.formUnion([.all, .site(site)]) }
             var lack: UInt64 = 0
             for (scope, count) in audiences.flatMap({ known[$0] ?? [:] }) where !scope.isOfMesh {
@@ -81,19 +81,19 @@ package struct ReportBook: Sendable {
     }
 
     private var entries: [NodeID: Entry] = [:]
-    /// Reports that are to be kept for the next start, and when that is done at the latest.
+    /// The servers whose newest report has not been saved.
     private var unkept: Set<NodeID> = []
     private var isKeepingDue = false
     private var nextKeeping: Instant
     private var newest: Look?
     private var earlier: Look?
     private var nextLook: Instant
-    /// What this server said last, and when.
+    /// This server's latest report, and when it was issued.
     package private(set) var own: (report: ServerReport, at: Instant)?
-    /// Which report of this server is the next, of its process and of those before it.
+    /// The highest version that this server is known to have used, in any of its processes.
     private var version = Presence.Version(incarnation: 0, counter: 0)
 
-    /// Knows nothing; looks for the first time at once.
+    /// The first sample is due immediately.
     package init(now: Instant) {
         nextLook = now
         nextKeeping = now.advanced(by: ReportTuning.keepInterval)
@@ -102,22 +102,22 @@ package struct ReportBook: Sendable {
     /// The newest report of each server.
     package var all: [NodeID: Entry] { entries }
 
-    // MARK: Speaking
+    // MARK: This server's reports
 
-    /// Whether it is time to look how much is known here; the answer comes by `look`.
+    /// Returns true once per `sampleInterval`. The caller must then call `recordSample`.
     package mutating func isLookDue(now: Instant) -> Bool {
         guard nextLook <= now else { return false }
         nextLook = now.advanced(by: ReportTuning.lookInterval)
         return true
     }
 
-    /// So much is known here.
+    /// Records the local number of records in each scope.
     package mutating func look(_ known: [Scope: UInt64], now: Instant) {
         if let newest { earlier = newest }
         newest = Look(known, at: now)
     }
 
-    /// What this server should say now; nil where that would tell nobody anything new.
+    /// Signs and returns a new report if one is due.
     package mutating func speak(
         _ content: ServerReport.Content, as identity: Membership.Identity, incarnation: UInt64,
         isLargeSite: Bool, now: Instant
@@ -128,7 +128,7 @@ package struct ReportBook: Sendable {
             let isDue =
                 said.differsUrgently(from: content) || age >= ReportTuning.quietInterval
                 || (age >= ReportTuning.busyInterval && !said.hasSameCounts(as: content))
-            // Peers drop a report that follows within `pause`, and transit shortens the gap.
+            // Peers drop a report that follows within `intervalMin`, and transit shortens the gap.
             guard isDue, now.since(own.at) >= ReportTuning.pause * 2 else { return nil }
         }
         version = max(version, Presence.Version(incarnation: incarnation, counter: 0)).next
@@ -138,28 +138,24 @@ package struct ReportBook: Sendable {
         return report
     }
 
-    /// Others have heard later words of this server than it knows of: it goes on after those.
+    /// Continues after the version of an own report that peers have but this process lacks.
     package mutating func goOn(after report: ServerReport) {
         version = max(version, report.version)
     }
 
-    // MARK: Hearing
+    // MARK: Other servers' reports
 
-    /// What a report is to whoever hears it.
+    /// How a received report relates to the stored report of the same server.
     package enum News: Equatable, Sendable {
-        /// Its server has said nothing later.
         case new
-        /// It was heard before.
         case known
-        /// Its server is known to have said this since.
+        /// The stored report, given here, is newer.
         case old(ServerReport)
-        /// Its server speaks more often than anybody should.
+        /// It is newer, but follows the stored one within `intervalMin`.
         case hasty
     }
 
-    /// Compares a report with what its server is known to have said.
-    ///
-    /// - Parameter age: how long ago it was said.
+    /// - Parameter age: how long ago the report was issued.
     package func news(_ report: ServerReport, age: Duration, now: Instant) -> News {
         guard let entry = entries[report.node] else { return .new }
         if entry.report.version == report.version { return .known }
@@ -168,11 +164,11 @@ package struct ReportBook: Sendable {
         return gap < ReportTuning.pause ? .hasty : .new
     }
 
-    /// A server's own words came, and are new.
+    /// Stores an authentic report that `classify` found to be new.
     ///
     /// - Parameters:
-    ///   - site: the server's.
-    ///   - age: how long ago it spoke.
+    ///   - site: the site of the report's server.
+    ///   - age: how long ago the report was issued.
     package mutating func hear(
         _ report: ServerReport, ofSite site: String, age: Duration, isMetered: Bool = false,
         now: Instant
@@ -188,21 +184,21 @@ package struct ReportBook: Sendable {
         unkept.insert(report.node)
     }
 
-    /// Restores the long freshness of a recalled report, which is not stored with it.
+    /// Marks a restored report as metered, because that flag is not saved with it.
     package mutating func markMetered(_ node: NodeID) { entries[node]?.isMetered = true }
 
-    /// What a server said before this process began.
+    /// Restores a report that an earlier process saved.
     package mutating func recall(_ report: ServerReport, age: Duration, now: Instant) {
         guard entries[report.node] == nil else { return }
         entries[report.node] = Entry(
             report: report, said: now.advanced(by: .zero - age), lacked: nil)
     }
 
-    /// A server is gone: what it said last is all that there will be for a while.
+    /// Has an unreachable server's last report saved promptly, because no newer one will follow
+    /// soon.
     package mutating func lost(_ node: NodeID) { if unkept.contains(node) { isKeepingDue = true } }
 
-    /// What is to be kept for the next start now, by node: all that is new, where a server is gone
-    /// or much time went by.
+    /// Returns the unsaved reports, sorted by node, if it is time to save them.
     package mutating func takeUnkept(now: Instant, isStopping: Bool = false) -> [Entry] {
         guard isStopping || isKeepingDue || nextKeeping <= now else { return [] }
         (isKeepingDue, nextKeeping) = (false, now.advanced(by: ReportTuning.keepInterval))
@@ -210,18 +206,17 @@ package struct ReportBook: Sendable {
         return unkept.sorted().compactMap { entries[$0] }
     }
 
-    /// A server is of the mesh no more.
     package mutating func forget(_ node: NodeID) { entries[node] = nil }
 
-    /// How many records are known here that a server did not know when it last spoke: what it lacks
-    /// as long as nobody reaches it. Nil where it never spoke.
+    /// How many of the current local records a server lacked in its last report, which is its lag
+    /// while it is unreachable. Nil if there is no report or no sample.
     package func lack(of node: NodeID, inSite site: String) -> UInt64? {
         guard let entry = entries[node], let newest else { return nil }
         return newest.lack(of: entry.report.content, in: site)
     }
 
-    /// What was known here long enough ago that whoever speaks now should know it too; just after
-    /// the start, what was known then.
+    /// The newest sample that is old enough for its records to have reached the other servers. Just
+    /// after startup, it is the oldest sample.
     private func settled(_ now: Instant) -> Look? {
         let looks = [newest, earlier].compactMap(\.self)
         return looks.first { now.since($0.at) >= ReportTuning.lookInterval } ?? looks.last
