@@ -8,7 +8,7 @@ package import MeshStore
 /// Carries out the erasures that this server has not confirmed, and publishes its receipts.
 ///
 /// When `begin` returns true, the host calls `nextStep` and performs each step until there is none.
-/// If a call or a step throws, it calls `fail`, and the job starts over after a backoff.
+/// If a call or a step throws, the next `begin` starts over.
 package struct ErasureJob: Sendable {
     package typealias Batch = [(scope: Scope, erasures: ErasureSet)]
 
@@ -39,7 +39,6 @@ package struct ErasureJob: Sendable {
     }
 
     private static let noticePeriod: Duration = .seconds(2)
-    private static let backoffMax: Duration = .seconds(60)
     /// After this many runs, withheld receipts are reported once as a failure.
     private static let quietRuns: Int = 10
 
@@ -51,18 +50,15 @@ package struct ErasureJob: Sendable {
     private var withheld: (goal: Goal, runs: Int)?
     private var running: (goal: Goal, phase: Phase)?
     private var reached: Goal?
-    private var retry: (at: Instant, backoff: Duration)?
 
     package init(store: Store) { self.store = store }
 
     /// Starts a run if one is due. It does not read the database.
     ///
     /// - Parameter outcome: what the step `scrubFiles` achieves on this host.
-    package mutating func begin(
-        outcome: @autoclosure () -> ErasureReceipt.Outcome, now: Instant
-    ) -> Bool {
+    package mutating func begin(outcome: @autoclosure () -> ErasureReceipt.Outcome) -> Bool {
         let count: Int = store.purging.erasures.values.reduce(0) { $0 + $1.ids.count }
-        guard count > 0, retry.map({ $0.at <= now }) ?? true else { return false }
+        guard count > 0 else { return false }
         let goal = Goal(count: count, outcome: outcome())
         if withheld?.goal != goal { withheld = nil }
         let phase: Phase = withheld == nil ? .removeRows : .publishReceipts
@@ -81,7 +77,9 @@ package struct ErasureJob: Sendable {
             let batch: Batch = try eraser.pending()
             if batch.isEmpty { break }
             for (scope, erasures) in batch {
-                try eraser.removeRows(of: scope, erasures, pause: pause)
+                try store.purging.exclusively {
+                    try eraser.removeRows(of: scope, erasures, pause: pause)
+                }
                 // A full disk must not keep the other scopes from being erased.
                 store.attempt("withdraw an erasure receipt") {
                     try withdrawReceipt(for: scope, ifItConfirms: erasures)
@@ -93,7 +91,7 @@ package struct ErasureJob: Sendable {
             running = (goal, .forgetKeys(batch, feedEnd: feedEnd))
             return .updateIndex
         case .forgetKeys(let batch, let feedEnd):
-            try store.purges.forgetNotices(through: feedEnd)
+            try store.purging.exclusively { try store.purges.forgetNotices(through: feedEnd) }
             running = (goal, .confirm(batch))
             return .scrubFiles(batch)
         case .confirm(let batch):
@@ -123,17 +121,8 @@ package struct ErasureJob: Sendable {
                 "the rows are deleted, but a standby is stopped or has not yet erased its query index; if it is gone for good, wipe its disk and lower store.standbys"
             )
         }
-        (reached, retry, withheld) = (goal, nil, nil)
-    }
-
-    /// Ends a run that has failed.
-    ///
-    /// - Returns: whether it is the first failure since the last success.
-    package mutating func fail(now: Instant) -> Bool {
-        let isFirst: Bool = retry == nil
-        let backoff: Duration = min((retry?.backoff ?? .seconds(1)) * 2, Self.backoffMax)
-        (running, retry) = (nil, (now.advanced(by: backoff), backoff))
-        return isFirst
+        reached = goal
+        withheld = nil
     }
 
     private var receipts: ErasureReceipts {

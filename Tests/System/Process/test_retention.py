@@ -207,6 +207,21 @@ class FullDisk(Site):
 
 
 class Drop(Site):
+    def test_a_blocked_erasure_does_not_hold_up_a_drop(self):
+        signed = f"--keys={self.mesh.keys}"
+        for name in ("members", "offers"):
+            self.create(name, "register", audience="all")
+            put_all(self.centre, name, ["k"])
+        with closing(sqlite3.connect(f"file:{self.centre.data}/mesh.sqlite?mode=ro", uri=True)) as reader:
+            # An erasure cannot clear the write-ahead log while this snapshot is open.
+            reader.execute("BEGIN")
+            reader.execute("SELECT count(*) FROM record").fetchall()
+            self.centre.ctl("erase", "members", "k", "--yes", signed)
+            self.wait_for_rows("members", [], self.centre)
+            self.centre.ctl("namespace", "drop", "offers", "--confirm=offers", signed)
+            self.wait_for_rows("offers", [], self.centre)
+        self.centre.wait_for_log("erasure_done")
+
     def test_a_drop_removes_every_kind_and_reports_late_writes(self):
         kinds = ("register", "log", "counter", "fields")
         for kind in kinds:

@@ -24,19 +24,8 @@ struct FileScrub {
     }
 
     /// Removes what earlier holders of a shared store have erased from this host's index.
-    ///
-    /// - Returns: false after a failure, which it reports.
-    func finishInherited() async -> Bool {
-        if storage.store.leased == nil { return true }
-        do {
-            try await IndexScrub(of: index.follower).run()
-            return true
-        } catch {
-            if !Task.isCancelled {
-                storage.store.report(operation: "scrub the query index", error: error)
-            }
-            return false
-        }
+    func finishInherited() async throws {
+        if storage.store.leased != nil { try await IndexScrub(of: index.follower).run() }
     }
 
     /// Spares `finishInherited` the erasures that this host has completed.

@@ -5,6 +5,7 @@ internal import MeshEngine
 internal import MeshMembership
 internal import MeshReplication
 internal import MeshRules
+internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 
@@ -23,26 +24,23 @@ struct FileCollector: Sendable {
     private static let sightingsMax: Int = 10_000
     /// The writer loads each chunk that it deletes.
     private static let deletionsPerWrite: Int = 16
-    /// A round reads every marker. Resting this many times as long bounds its share of a core.
-    private static let restFactor: Int = 20
 
     let store: Store
     let uploads: ActiveUploads
     let engine: EngineHandle
     let grace: Duration
 
-    /// Runs until the task is cancelled.
-    func run() async {
+    /// Runs until the task is cancelled. It is throttled because a round reads every marker.
+    func run(on scheduler: some JobScheduler) async {
         var sightings: [Scope: Sightings] = [:]
-        var rest: Duration = .zero
         var wasMissing: Bool = false
         var centreSince: Instant?
-        while (try? await Task.sleep(for: min(max(grace / 2, rest), grace * 6))) != nil {
-            guard !store.accessScopes.isNewOrRestored else { continue }
-            let (start, node) = (ContinuousClock.now, await engine.snapshot())
+        await scheduler.run(every: grace / 2, .throttled(factor: 20, limit: grace * 6)) {
+            guard !store.accessScopes.isNewOrRestored else { return }
+            let node = await engine.snapshot()
             centreSince = hasCentre(node) ? centreSince ?? node.at : nil
             let online: Duration = centreSince.map(node.at.since) ?? .zero
-            guard let scopes = writableScopes() else { continue }
+            let scopes = try writableScopes()
             let earlier: [Scope: Sightings] = exchange(&sightings, with: [:])
             for scope in scopes where !Task.isCancelled {
                 let last: Sightings = earlier[scope] ?? Sightings()
@@ -61,19 +59,18 @@ struct FileCollector: Sendable {
             }
             if isMissing != wasMissing { engine.post(.maintenance(.fileContentMissing(isMissing))) }
             wasMissing = isMissing
-            rest = start.duration(to: .now) * Self.restFactor
+        } onFailure: {
+            store.report(operation: "find the namespaces with files", error: $0)
         }
     }
 
-    private func writableScopes() -> [Scope]? {
-        store.attempt("find the namespaces with files") {
-            try store.scopes().filter { scope in
-                guard !scope.isOfMesh, !store.fleet.isWithdrawn(scope),
-                    let policy = try store.policies.current(of: scope.namespace)
-                else { return false }
-                return policy.merge == .register && policy.has(scope)
-                    && policy.admits([store.fleet.certificate], to: scope)
-            }
+    private func writableScopes() throws -> [Scope] {
+        try store.scopes().filter { scope in
+            guard !scope.isOfMesh, !store.fleet.isWithdrawn(scope),
+                let policy = try store.policies.current(of: scope.namespace)
+            else { return false }
+            return policy.merge == .register && policy.has(scope)
+                && policy.admits([store.fleet.certificate], to: scope)
         }
     }
 

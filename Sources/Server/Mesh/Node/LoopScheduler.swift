@@ -8,7 +8,7 @@ internal import MeshRuntime
 internal import NIOCore
 
 /// Runs the runtime's timers on the event loop, and its store work on a thread of its own.
-struct LoopScheduler: RuntimeScheduler {
+struct LoopScheduler: RuntimeScheduler, JobScheduler {
     /// Larger commits wake the engine even without links, so that their memory is released.
     private static let lazyBytesMax: Int = 64 << 10
 
@@ -55,6 +55,14 @@ struct LoopScheduler: RuntimeScheduler {
 
     func runStoreWork(mayBlock: Bool, _ work: @escaping @Sendable () -> Void) {
         if mayBlock { storeQueue.async(execute: work) } else { work() }
+    }
+
+    /// Unlike `Task.sleep`, this works under libfaketime, which tests use.
+    func sleep(for delay: Duration) async {
+        let (ended, end) = AsyncStream.makeStream(of: Void.self)
+        let timer = loop.scheduleTask(in: TimeAmount(delay)) { end.finish() }
+        for await _ in ended {}
+        if Task.isCancelled { timer.cancel() }
     }
 
     /// Waits for the store work that has begun.

@@ -175,20 +175,21 @@ struct NodeRunner: Sendable {
         let files = FileScrub(
             storage: parts.storage, directory: configuration.directory, index: index,
             activityLog: parts.activityLog)
-        let retention = RetentionWorker(
-            store: store, index: index, files: files, engine: engine, clock: parts.clock,
+        let removal = RemovalJobs(
+            scheduler: parts.scheduler, store: store, index: index, engine: engine,
+            clock: parts.clock,
             logger: logger)
-        let expiry = ExpiryWorker(store: store, engine: engine, clock: parts.clock, logger: logger)
         let collector = FileCollector(
             store: store, uploads: parts.uploads, engine: engine, grace: configuration.fileGrace)
         let readers: Readers = store.readers
-        tasks.addTask(executorPreference: readers) { await collector.run() }
+        tasks.addTask(executorPreference: readers) { await collector.run(on: parts.scheduler) }
         tasks.addTask(executorPreference: readers) { await parts.queryEngine.live.update(index) }
         tasks.addTask(executorPreference: readers) { await housekeeper.run() }
         tasks.addTask(executorPreference: readers) { await parts.clients.run() }
-        tasks.addTask(executorPreference: readers) { await retention.run() }
-        tasks.addTask(executorPreference: readers) { await expiry.run(timedBy: parts.group.next()) }
-        tasks.addTask(executorPreference: readers) { await storageMonitor.run() }
+        tasks.addTask(executorPreference: readers) { await removal.runRetention() }
+        tasks.addTask(executorPreference: readers) { await removal.runErasures(scrubbing: files) }
+        tasks.addTask(executorPreference: readers) { await removal.runExpiry() }
+        tasks.addTask(executorPreference: readers) { await storageMonitor.run(on: parts.scheduler) }
         tasks.addTask(executorPreference: readers) { await fleetRecorder.run() }
         tasks.addTask(executorPreference: readers) {
             await parts.fleet.inquiries.respond(to: parts.changeHub)

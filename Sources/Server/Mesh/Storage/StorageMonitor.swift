@@ -45,43 +45,33 @@ struct StorageMonitor {
         }
     }
 
-    /// Runs until the task is cancelled or a restart is requested.
-    func run() async {
+    /// Runs until the task is cancelled.
+    func run(on scheduler: some JobScheduler) async {
         var transactions = store.writtenCount
         var nextRecount = ContinuousClock.now
         var unverified = 0
-        var failure: String?
-        while (try? await Task.sleep(for: Self.interval, tolerance: Self.interval / 4)) != nil {
+        await scheduler.run(every: Self.interval) {
             // Neither housekeeping nor a rebuild can succeed on a disk that accepts no writes.
-            guard store.suspension == nil else { continue }
-            maintain(isIdle: transactions == store.writtenCount, lastFailure: &failure)
+            guard store.suspension == nil, !lifecycle.shouldStop else { return }
+            let upkeep = Result { try storage.maintain(isIdle: transactions == store.writtenCount) }
             transactions = store.writtenCount
             if restartIfCorrupt() { return }
             index.maintain()
             store.retries.reconcileDeferred()
             logUnverifiedRetries(since: &unverified)
             storage.journal.dismissIfRemoved()
-            let isDue = storage.journal.awaitsRefill ? await hasCaughtUp() : nextRecount <= .now
-            // If the disk fails here, the journal is unchanged and the next round tries again.
-            guard isDue else { continue }
-            let losses = store.attempt("count what a rebuild lost") {
-                try storage.journal.finishRefill(of: store)
+            if storage.journal.awaitsRefill ? await hasCaughtUp() : nextRecount <= .now {
+                // If the disk fails here, the journal is unchanged and the next round tries again.
+                let losses = store.attempt("count what a rebuild lost") {
+                    try storage.journal.finishRefill(of: store)
+                }
+                if losses != nil { nextRecount = .now + Self.recountInterval }
+                for loss in losses ?? [] { logger.log(.writesLost, "After the rebuild, \(loss)") }
             }
-            guard let losses else { continue }
-            nextRecount = .now + Self.recountInterval
-            for loss in losses { logger.log(.writesLost, "After the rebuild, \(loss)") }
-        }
-    }
-
-    /// Logs a failure once, however long it lasts. Corruption has its own report.
-    private func maintain(isIdle: Bool, lastFailure: inout String?) {
-        do {
-            try storage.maintain(isIdle: isIdle)
-            lastFailure = nil
-        } catch {
-            guard "\(error)" != lastFailure, storage.corruption == nil else { return }
-            lastFailure = "\(error)"
-            logger.log(.housekeepingFailed, "Database housekeeping failed: \(error)")
+            // Corruption has its own report.
+            if storage.corruption == nil { try upkeep.get() }
+        } onFailure: {
+            logger.log(.housekeepingFailed, "Database housekeeping failed: \($0)")
         }
     }
 

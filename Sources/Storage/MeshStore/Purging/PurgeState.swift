@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Dispatch
 package import MeshCore
 package import MeshReplication
 package import MeshRules
@@ -47,12 +48,19 @@ package final class PurgeState: Sendable {
     private let policies: Mutex<Policies> = Mutex(Policies())
     private let horizonPosition: Mutex<FeedPosition>
     private let root: RootDocument
+    private let turns: DispatchQueue = DispatchQueue(label: "mesh.purge")
 
     init(_ snapshot: any RecordSnapshot, root: RootDocument) throws {
         self.root = root
         barriers = try PurgeBarriers(snapshot)
         let text = try snapshot.mark(Self.horizonMark).map { String(decoding: $0, as: UTF8.self) }
         horizonPosition = Mutex(text.flatMap(FeedPosition.init) ?? .beginning)
+    }
+
+    /// Makes retention and erasure take turns. Both write back what they have read, so retention
+    /// could otherwise restore an erased record or lower the feed's horizon. Calls must not nest.
+    package func exclusively<T>(_ work: () throws -> T) rethrows -> T {
+        try turns.sync(execute: work)
     }
 
     /// The erasures that are in force.

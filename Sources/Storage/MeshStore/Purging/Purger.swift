@@ -67,7 +67,9 @@ package struct Purger: Sendable {
             if timers[scope]?.remaining(at: now) ?? .zero == .zero {
                 try pause()
                 do {
-                    let delay: Duration? = try work(on: scope, evidence, pause: pause)
+                    let delay: Duration? = try store.purging.exclusively {
+                        try work(on: scope, evidence, pause: pause)
+                    }
                     timers[scope] = Timer(start: now, wait: delay ?? Self.waitMax)
                 } catch {
                     failure = failure ?? error
@@ -78,9 +80,9 @@ package struct Purger: Sendable {
         }
         try store.purging.barriers.save(in: store)
         try pause()
-        try forgetOldNotices(at: now)
+        try store.purging.exclusively { try forgetOldNotices(at: now) }
         if discards.remaining(at: now) == .zero {
-            try DiscardedRecords(store).prune(by: evidence)
+            try store.purging.exclusively { try DiscardedRecords(store).prune(by: evidence) }
             discards = Timer(start: now, wait: discardsInterval)
         }
         if try !DiscardedRecords(store).directory().isEmpty { wait = min(wait, discardsInterval) }

@@ -27,7 +27,7 @@ struct RetentionWorkers {
             workers[node.index].flatMap { $0.process == node.process ? $0 : nil }
             ?? Worker(
                 process: node.process, erasures: ErasureJob(store: store), purger: Purger(store))
-        if worker.erasures.begin(outcome: .scrubbed, now: now) {
+        if worker.erasures.begin(outcome: .scrubbed) {
             while let step = try worker.erasures.nextStep(pause: {}) {
                 switch step {
                 case .awaitConsumers: try notify()

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Logging
+internal import MeshCore
+internal import MeshEngine
+internal import MeshIndex
+internal import MeshRules
+internal import MeshRuntime
+internal import MeshStore
+internal import MeshTrust
+
+/// Hosts `Expirer`, `Purger` and `ErasureJob`. Each needs a task of its own on the reader threads.
+struct RemovalJobs: Sendable {
+    private static let interval: Duration = .seconds(1)
+    /// How often a server with expiry timers asks whether its clock has been confirmed.
+    private static let clockInterval: Duration = .seconds(5)
+    /// A shorter failure of expiry, such as a busy moment, is no health issue.
+    private static let failureGrace: Duration = .seconds(3)
+    private static let saving: String = "save the progress of expiry"
+
+    let scheduler: any JobScheduler
+    let store: Store
+    let index: FieldIndex
+    let engine: EngineHandle
+    let clock: NodeClock
+    let logger: Logger
+
+    func runExpiry() async {
+        var expirer = Expirer(store) { [clock] in clock.now }
+        var lastRound = clock.now
+        var failingSince: Instant?
+        var isReported = false
+        await scheduler.run(every: Self.interval, .fixedRate) {
+            var hasFailed = true
+            defer {
+                failingSince = hasFailed ? failingSince ?? clock.now : nil
+                let isFailing = clock.now.since(failingSince ?? clock.now) >= Self.failureGrace
+                if isFailing != isReported { engine.post(.maintenance(.expiryFailing(isFailing))) }
+                isReported = isFailing
+                store.attempt(Self.saving) { try expirer.saveProgress(isStopping: false) }
+            }
+            let needsClock = expirer.hasTimers && expirer.confirmedClock == nil
+            if expirer.hasWork || (needsClock && clock.now.since(lastRound) >= Self.clockInterval) {
+                lastRound = clock.now
+                try await runRound(&expirer)
+            }
+            hasFailed = false
+        } onFailure: {
+            log(.expiryFailed, "Could not expire records; trying again.", $0)
+        }
+        store.attempt(Self.saving) { try expirer.saveProgress(isStopping: true) }
+    }
+
+    /// Works for one interval at most, so that the engine's evidence stays fresh.
+    private func runRound(_ expirer: inout Expirer) async throws {
+        let snapshot: NodeSnapshot = await engine.snapshot()
+        // A node that stops has an empty snapshot.
+        guard let reading = snapshot.clock else { return }
+        // The servers of one site may share a wrong time, as after a power cut.
+        let isTrusted = reading.isJudgedByCentre || store.identity.certificate.ticket.isCentral
+        expirer.confirmedClock =
+            isTrusted && reading.standing == .confirmed ? (reading.wall, reading.at) : nil
+        let duty = ExpiryDuty(
+            of: store, members: snapshot.members, exchanges: snapshot.exchanges,
+            uptime: clock.uptime, now: snapshot.at)
+        while !Task.isCancelled, try await expirer.step(duty) {
+            if clock.now.since(snapshot.at) >= Self.interval { return }
+            await Task.yield()
+        }
+    }
+
+    /// Removes old log entries, old tombstones and dropped namespaces.
+    func runRetention() async {
+        var purger = Purger(store)
+        await scheduler.run(every: Self.interval) {
+            guard purger.isDue else { return }
+            try purger.run(await engine.purgeEvidence()) {
+                try Task.checkCancellation()
+                updateIndex()
+            }
+        } onFailure: {
+            log(.retentionFailed, "Could not remove expired records; trying again later.", $0)
+        }
+    }
+
+    func runErasures(scrubbing files: FileScrub) async {
+        var job = ErasureJob(store: store)
+        job.holdsReceipts = true
+        await scheduler.run(every: Self.interval, .backoff(limit: .seconds(60))) {
+            await store.attempt("scrub the query index") {
+                if job.holdsReceipts { try await files.finishInherited() }
+                job.holdsReceipts = false
+            }
+            guard job.begin(outcome: files.outcome) else { return }
+            while let step = try job.nextStep(pause: { try Task.checkCancellation() }) {
+                switch step {
+                case .awaitConsumers(let period): try await Task.sleep(for: period)
+                case .updateIndex: updateIndex()
+                case .scrubFiles(let batch): try await files.run(for: batch)
+                case .announce(let scopes):
+                    files.noteConfirmed(scopes)
+                    for scope in scopes {
+                        logger.log(.erasureDone, "Erased records", metadata: ["scope": "\(scope)"])
+                    }
+                }
+            }
+        } onFailure: {
+            log(.erasureDelayed, "An erasure failed and will be retried", $0)
+        }
+    }
+
+    /// Lets the index read removals before the feed forgets them. If it misses any, it is rebuilt.
+    private func updateIndex() { store.attempt("update the query index") { try index.catchUp() } }
+
+    private func log(_ code: LogCode, _ message: Logger.Message, _ error: any Error) {
+        logger.log(code, message, metadata: ["error": "\(error)"])
+    }
+}
