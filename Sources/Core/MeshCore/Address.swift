@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Where a server is reached: a host and a port.
+/// The host and port of a server.
 ///
-/// Written as people write it: `till-1.example:7374`, `10.0.0.5:7374`, `[fe80::1%eth0]:7374`. A
-/// peer or a person may have written it, so it is taken apart once, where it comes in.
+/// Examples are `till-1.example:7374`, `10.0.0.5:7374` and `[fe80::1%eth0]:7374`. The text comes
+/// from peers or users, so it is parsed and validated once, on input.
 public struct Address: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// Longest written form, in bytes.
+    /// The maximum length of `description`, in bytes.
     public static let byteCountMax = 255
-    /// A name, or an IP address; one of IPv6 in brackets.
+    /// A host name or an IP address. An IPv6 address is in brackets.
     public let host: String
-    /// 1…65535.
+    /// The port, from 1 to 65535.
     public let port: UInt16
 
-    /// Joins the two; nil unless `host` can be one: visible ASCII, colons only within brackets.
+    /// Creates an address; nil unless `host` is printable ASCII with colons only inside brackets.
     public init?(host: String, port: UInt16) {
         let inner = Self.withoutBrackets(host)
         guard port > 0, !inner.isEmpty, host.utf8.count <= Self.byteCountMax - 6,
@@ -24,7 +24,7 @@ public struct Address: Hashable, Comparable, Sendable, CustomStringConvertible {
         self.port = port
     }
 
-    /// Takes `host:port` apart; nil if it is none.
+    /// Parses `host:port`; nil if it is malformed.
     public init?(_ text: String) {
         guard let colon = text.lastIndex(of: ":") else { return nil }
         let digits = text[text.index(after: colon)...]
@@ -40,13 +40,13 @@ public struct Address: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The host without brackets, as resolvers take it.
     public var bareHost: String { String(Self.withoutBrackets(host)) }
 
-    /// Whether it holds on one network segment only: an address of IPv6 with its interface.
+    /// Whether the host is an IPv6 address with an interface, valid on one network segment only.
     public var isOfOneSegment: Bool { host.contains("%") }
 
     /// `host:port`.
     public var description: String { "\(host):\(port)" }
 
-    /// In the order of the written forms.
+    /// Orders by `description`.
     public static func < (lhs: Address, rhs: Address) -> Bool {
         lhs.description < rhs.description
     }

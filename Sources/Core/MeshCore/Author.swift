@@ -1,74 +1,40 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// One life of a node's logs.
-///
-/// A node that cannot prove that the tail of its own logs is whole begins a new life, so that a
-/// sequence is never used twice. The number is drawn by chance and only has to be new: no rule
-/// compares the numbers of two lives, so no clock decides which of them counts. What a life knew of
-/// the node's earlier ones stands in its first commit of each scope (`Inheritance`).
-public struct Life: Hashable, Comparable, Sendable {
-    /// The number.
-    public let value: UInt64
-
-    /// Takes the number as it stands in a file or a message.
-    public init(_ value: UInt64) { self.value = value }
-
-    /// A life to write in, from bits by chance. It is never a seal.
-    public init(drawn bits: UInt64) { value = Life(bits).isSeal ? ~bits : bits }
-
-    /// A seal, named by the lower 48 of some bits.
-    public init(sealing bits: UInt64) { value = bits | Self.firstSeal.value }
-
-    /// Numbers from this one on name seals.
-    public static let firstSeal = Life(0xffff << 48)
-
-    /// Whether it only lists earlier lives, so that their logs can be forgotten. It has no records.
-    public var isSeal: Bool { self >= Self.firstSeal }
-
-    /// An order for lists that have one encoding; it says nothing about time.
-    public static func < (lhs: Life, rhs: Life) -> Bool { lhs.value < rhs.value }
-}
-
-extension Life: CustomStringConvertible {
-    /// Hexadecimal.
-    public var description: String { String(value, radix: 16) }
-}
-
-/// A node in one life: the writer of one log in each scope.
+/// A node in one writer generation. Each author appends to one log per scope.
 public struct Author: Hashable, Comparable, Sendable {
-    /// Bytes of an author on the wire: the node's key, then the life.
+    /// The encoded size: the node ID, then the generation.
     public static let byteCount = 40
 
     /// The node that signs.
     public let node: NodeID
-    /// Which life of it.
+    /// The node's writer generation.
     public let life: Life
 
-    /// Names an author.
+    /// Creates an author.
     public init(node: NodeID, life: Life) {
         self.node = node
         self.life = life
     }
 
-    /// Orders by node, then by the life's number.
+    /// Orders by node, then by generation.
     public static func < (lhs: Author, rhs: Author) -> Bool {
         lhs.node != rhs.node ? lhs.node < rhs.node : lhs.life < rhs.life
     }
 }
 
 extension Author: CustomStringConvertible {
-    /// Short form for logs: eight digits of the node, then the life in hexadecimal.
+    /// Short form for logs: eight digits of the node, then the generation in hexadecimal.
     public var description: String { "\(node.description.prefix(8)).\(life)" }
 }
 
-/// One author's log in one scope.
+/// Identifies one author's log in one scope.
 public struct LogName: Hashable, Comparable, Sendable {
-    /// Where.
+    /// The scope of the log's records.
     public let scope: Scope
-    /// Whose.
+    /// The log's only writer.
     public let author: Author
 
-    /// Names a log.
+    /// Creates a log name.
     public init(scope: Scope, author: Author) {
         self.scope = scope
         self.author = author
@@ -81,22 +47,21 @@ public struct LogName: Hashable, Comparable, Sendable {
 }
 
 extension LogName: CustomStringConvertible {
-    /// `orders@site/s12 of 1f2e3d4c.7`.
+    /// Text such as `orders@site/s12 of 1f2e3d4c.7`.
     public var description: String { "\(scope) of \(author)" }
 }
 
-/// The place of one record in its author's log: no two records of a scope share it.
+/// An author and a sequence number, which together identify one record within a scope.
 public struct Dot: Hashable, Comparable, Sendable {
-    /// Sequences above this are refused in every encoding, so that arithmetic on them cannot
-    /// overflow.
+    /// Every decoder refuses higher sequence numbers, so that arithmetic on them cannot overflow.
     public static let sequenceMax: UInt64 = 1 << 62
 
-    /// Whose log.
+    /// The record's writer.
     public let author: Author
-    /// The position in it, from 1.
+    /// The record's position in the author's log, from 1.
     public let sequence: UInt64
 
-    /// Names a place.
+    /// Creates a dot.
     public init(author: Author, sequence: UInt64) {
         self.author = author
         self.sequence = sequence
@@ -109,6 +74,6 @@ public struct Dot: Hashable, Comparable, Sendable {
 }
 
 extension Dot: CustomStringConvertible {
-    /// The author and the place, for logs.
+    /// The author and the sequence number, for logs.
     public var description: String { "\(author):\(sequence)" }
 }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Thirty-two bytes held in place, without a heap allocation.
+/// Thirty-two bytes stored inline, without a heap allocation.
 ///
-/// Hashes, keys and node identities are compared and hashed by the million; an array for each would
-/// cost an allocation and a reference count every time.
+/// Hashes, keys and node IDs are compared and hashed by the million; an array for each would cost
+/// an allocation and a reference count every time.
 public struct Bytes32: Hashable, Comparable, Sendable {
     private var a: UInt64 = 0
     private var b: UInt64 = 0
@@ -44,7 +44,6 @@ public struct Bytes32: Hashable, Comparable, Sendable {
         Swift.withUnsafeMutableBytes(of: &self, body)
     }
 
-    /// The exclusive-or of the two.
     package static func ^ (lhs: Bytes32, rhs: Bytes32) -> Bytes32 {
         var result = lhs
         result.a ^= rhs.a
@@ -54,7 +53,7 @@ public struct Bytes32: Hashable, Comparable, Sendable {
         return result
     }
 
-    /// Orders as the byte strings do, from the first byte on.
+    /// Orders lexicographically by bytes.
     public static func < (lhs: Bytes32, rhs: Bytes32) -> Bool {
         if lhs.a != rhs.a { return lhs.a.bigEndian < rhs.a.bigEndian }
         if lhs.b != rhs.b { return lhs.b.bigEndian < rhs.b.bigEndian }
@@ -68,12 +67,12 @@ extension Bytes32: CustomStringConvertible {
     public var description: String { Hex.encode(array) }
 }
 
-/// Thirty-two bytes that mean one thing: no value of another meaning takes their place.
+/// A typed wrapper around 32 bytes, which keeps hashes and different kinds of ID apart.
 public protocol FixedBytes: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The bytes.
     var bytes: Bytes32 { get }
 
-    /// Gives 32 bytes this meaning.
+    /// Wraps 32 bytes.
     init(_ bytes: Bytes32)
 }
 
@@ -95,7 +94,7 @@ extension FixedBytes {
         bytes.withUnsafeBytes(body)
     }
 
-    /// Orders as the byte strings do.
+    /// Orders lexicographically by bytes.
     @inlinable public static func < (lhs: Self, rhs: Self) -> Bool { lhs.bytes < rhs.bytes }
 
     /// Lower-case hexadecimal, 64 characters.
@@ -103,7 +102,7 @@ extension FixedBytes {
 }
 
 extension Bytes32: FixedBytes {
-    /// Itself: keys, seeds and secrets have no type of their own.
+    /// The value itself. Keys, seeds and secrets use `Bytes32` without a wrapper.
     public var bytes: Bytes32 { self }
     /// A copy.
     public init(_ bytes: Bytes32) { self = bytes }
@@ -113,7 +112,7 @@ extension Bytes32: FixedBytes {
 public struct Digest: FixedBytes {
     /// The hash.
     public let bytes: Bytes32
-    /// Takes 32 bytes for a hash.
+    /// Wraps 32 bytes.
     public init(_ bytes: Bytes32) { self.bytes = bytes }
     /// Fills 32 bytes in place, for a C function that writes its result.
     public init(filling body: (UnsafeMutablePointer<UInt8>) -> Void) {
@@ -125,7 +124,7 @@ public struct Digest: FixedBytes {
 public struct NodeID: FixedBytes {
     /// The key.
     public let bytes: Bytes32
-    /// Takes 32 bytes for a node's key.
+    /// Wraps 32 bytes.
     public init(_ bytes: Bytes32) { self.bytes = bytes }
 }
 
@@ -133,6 +132,6 @@ public struct NodeID: FixedBytes {
 public struct MeshID: FixedBytes {
     /// The hash.
     public let bytes: Bytes32
-    /// Takes 32 bytes for a mesh's identity.
+    /// Wraps 32 bytes.
     public init(_ bytes: Bytes32) { self.bytes = bytes }
 }

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// An IP address as numbers, read from its written form alone: a name is none.
+/// A numeric IPv4 or IPv6 address. Host names are never resolved.
 public struct IPAddress: Hashable, Sendable {
     /// 4 or 16 bytes, in network order.
     public let bytes: [UInt8]
 
-    /// Reads an address of IPv4 or IPv6 (RFC 4291, section 2.2), with or without an interface; nil
-    /// if it is none. One of IPv4 within IPv6 is that of IPv4.
+    /// Parses an IPv4 or IPv6 address (RFC 4291, section 2.2) and ignores any `%interface`; nil if
+    /// it is malformed. An IPv4-mapped IPv6 address becomes the IPv4 address.
     public init?(_ text: String) {
         let address = text.prefix { $0 != "%" }
         let read = address.contains(":") ? Self.v6(address) : Self.v4(address)
@@ -29,7 +29,7 @@ public struct IPAddress: Hashable, Sendable {
     }
 
     private static func v6(_ text: Substring) -> [UInt8]? {
-        // At most one "::" stands for the zeros between what is before and after it.
+        // "::" abbreviates a run of zeros and may occur only once.
         let characters = Array(text)
         let gaps = characters.indices.dropLast().filter {
             characters[$0] == ":" && characters[$0 + 1] == ":"
@@ -44,7 +44,7 @@ public struct IPAddress: Hashable, Sendable {
         return head + [UInt8](repeating: 0, count: 16 - head.count - tail.count) + tail
     }
 
-    /// Groups of up to four hexadecimal digits; the last of an address may be one of IPv4.
+    /// Parses groups of up to four hexadecimal digits. The last may be a dotted IPv4 address.
     private static func groups(
         _ text: ArraySlice<Character>, mayEndInV4: Bool = true
     ) -> [UInt8]? {
@@ -72,19 +72,19 @@ public struct IPAddress: Hashable, Sendable {
     }
 }
 
-/// A block of IP addresses, as `10.0.0.0/8`.
+/// A CIDR block of IP addresses, such as `10.0.0.0/8`.
 public struct IPNetwork: Hashable, Sendable {
     private let address: IPAddress
     private let bits: Int
 
-    /// The first bits of an address; nil if it has not so many.
+    /// Creates a network with a prefix length of `bits`; nil if that is out of range.
     public init?(_ address: IPAddress, bits: Int) {
         guard (0...address.bytes.count * 8).contains(bits) else { return nil }
         self.address = address
         self.bits = bits
     }
 
-    /// Reads `ADDRESS/BITS`; nil if it is none.
+    /// Parses `ADDRESS/BITS`; nil if it is malformed.
     public init?(_ text: String) {
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count == 2, let address = IPAddress(String(parts[0])),
@@ -101,8 +101,7 @@ public struct IPNetwork: Hashable, Sendable {
         }
     }
 
-    /// Addresses that are not routed on the internet (RFC 1918, 6598, 3927, 4193, 4291) and this
-    /// host's own.
+    /// The private, link-local and loopback ranges (RFC 1918, 6598, 3927, 4193, 4291).
     public static let ofOwnNetworks: [IPNetwork] = [
         "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16",
         "127.0.0.0/8", "fc00::/7", "fe80::/10", "::1/128",

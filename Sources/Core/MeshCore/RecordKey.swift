@@ -3,17 +3,17 @@
 /// A record's key: a path of UTF-8 components, kept as bytes.
 ///
 /// Swift compares strings by canonical equivalence, under which two different byte strings can be
-/// equal; keys are compared, ordered and signed as the bytes they came as.
+/// equal. Keys are therefore compared, ordered and signed as raw bytes.
 public struct RecordKey: Hashable, Comparable, Sendable {
-    /// Longest key, in bytes.
+    /// The maximum length of a key, in bytes.
     public static let byteCountMax = 512
-    /// Most components, separated by `/`.
+    /// The maximum number of components, which are separated by `/`.
     public static let componentsMax = 16
 
     /// The key's bytes, valid UTF-8.
     public let utf8: [UInt8]
 
-    /// Takes a key, or says which rule it breaks.
+    /// Creates a key, or throws the rule that the bytes violate.
     public init(validating bytes: [UInt8]) throws(KeyError) {
         guard !bytes.isEmpty else { throw .empty }
         guard bytes.count <= Self.byteCountMax else { throw .tooLong(bytes.count) }
@@ -34,16 +34,16 @@ public struct RecordKey: Hashable, Comparable, Sendable {
         utf8 = bytes
     }
 
-    /// Takes a key from text, by the same rules.
+    /// Creates a key from text, by the same rules.
     public init(_ text: String) throws(KeyError) { try self.init(validating: Array(text.utf8)) }
 
-    /// Hashes the bytes as one piece: an array hashes them one by one, and a batch looks up each
-    /// of its keys several times.
+    /// Hashes all bytes in one call. `Array` would hash them one by one, which is costly because a
+    /// batch looks up each of its keys several times.
     public func hash(into hasher: inout Hasher) {
         utf8.withUnsafeBytes { hasher.combine(bytes: $0) }
     }
 
-    /// Orders as the bytes do.
+    /// Orders lexicographically by bytes.
     public static func < (lhs: RecordKey, rhs: RecordKey) -> Bool {
         lhs.utf8.lexicographicallyPrecedes(rhs.utf8)
     }
@@ -60,7 +60,7 @@ public enum KeyError: Error, Hashable {
     case empty
     /// More bytes than `RecordKey.byteCountMax`.
     case tooLong(Int)
-    /// A NUL byte, which C programs would take for the end.
+    /// A NUL byte, which C programs would treat as a terminator.
     case containsNUL
     /// Not UTF-8.
     case invalidUTF8
@@ -73,7 +73,7 @@ public enum KeyError: Error, Hashable {
 }
 
 extension KeyError: CustomStringConvertible {
-    /// The rule that is broken, for a person.
+    /// A message that names the violated rule.
     public var description: String {
         switch self {
         case .empty: "the key is empty"

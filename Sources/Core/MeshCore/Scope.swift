@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Rules for the short ASCII names that people give: sites, nodes, groups, namespaces.
+/// Validates the short ASCII names of sites, nodes, groups and namespaces.
 public enum Name {
-    /// Longest name, in bytes.
+    /// The maximum length of a name, in bytes.
     public static let byteCountMax = 63
 
-    /// Whether `text` may name a site, node or group: letters, digits, `.`, `_`, `-`, first a
-    /// letter or digit.
+    /// Whether `text` is a valid site, node or group name: a letter or digit, followed by letters,
+    /// digits, `.`, `_` and `-`.
     public static func isValid(_ text: some StringProtocol) -> Bool {
         let bytes: String.UTF8View = String(text).utf8
         guard let first = bytes.first, bytes.count <= byteCountMax, isAlphanumeric(first) else {
@@ -15,8 +15,8 @@ public enum Name {
         return bytes.allSatisfy { isAlphanumeric($0) || "._-".utf8.contains($0) }
     }
 
-    /// Whether `text` may name a namespace: lower case, digits, `_`, `-`; a leading `_` is the
-    /// mesh's own.
+    /// Whether `text` is a valid namespace: lower-case letters, digits, `_` and `-`, with no
+    /// leading `-`. A leading `_` marks a built-in namespace.
     public static func isValidNamespace(_ text: some StringProtocol) -> Bool {
         let bytes: String.UTF8View = String(text).utf8
         guard let first = bytes.first, bytes.count <= byteCountMax, first != UInt8(ascii: "-")
@@ -39,11 +39,11 @@ public enum Name {
     }
 }
 
-/// Who holds a scope.
+/// The set of nodes that replicate a scope.
 public enum Audience: Hashable, Comparable, Sendable {
     /// Every node of the mesh.
     case all
-    /// The nodes of one site, and those granted to read it.
+    /// The nodes of one site, and any others with a grant to read it.
     case site(String)
     /// The nodes of the sites in one group.
     case group(String)
@@ -71,14 +71,14 @@ extension Audience: CustomStringConvertible {
     }
 }
 
-/// A namespace for one audience: the unit that is replicated and digested.
+/// The part of a namespace that one audience holds. It is the unit of replication.
 public struct Scope: Hashable, Comparable, Sendable {
     /// The namespace's name.
     public let namespace: String
-    /// Who holds this part of it.
+    /// The nodes that replicate the scope.
     public let audience: Audience
 
-    /// Names a scope; the caller has checked the namespace's name.
+    /// Creates a scope. The caller has validated the namespace.
     public init(namespace: String, audience: Audience) {
         self.namespace = namespace
         self.audience = audience
@@ -94,7 +94,7 @@ public struct Scope: Hashable, Comparable, Sendable {
         self.init(namespace: String(text[..<at]), audience: audience)
     }
 
-    /// Whether it is the mesh's own, and no app's.
+    /// Whether the namespace belongs to the system instead of an application.
     public var isOfMesh: Bool { namespace.utf8.first == UInt8(ascii: "_") }
 
     /// Orders by namespace, then audience.

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A small generator whose whole future is its seed, so that a run can be replayed.
+/// A deterministic random generator, so that a run can be replayed from its seed.
 ///
-/// For jitter and choice among equals, never for keys. Source: SplitMix64, Steele et al., OOPSLA
-/// 2014.
+/// Use it for jitter and tie-breaking, never for keys. The algorithm is SplitMix64 (Steele et al.,
+/// OOPSLA 2014).
 public struct SeededGenerator: RandomNumberGenerator, Sendable {
     private var state: UInt64
 
@@ -19,7 +19,7 @@ public struct SeededGenerator: RandomNumberGenerator, Sendable {
         return mixed ^ (mixed >> 31)
     }
 
-    /// A duration between `fraction` below and above `base`, evenly.
+    /// A uniformly random duration within `base * (1 ± fraction)`.
     public mutating func jittered(_ base: Duration, by fraction: Double) -> Duration {
         let unit = Double(next() >> 11) / Double(1 << 53)
         return .nanoseconds(Int64(Double(base.nanoseconds) * (1 + fraction * (2 * unit - 1))))

@@ -1,20 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Reads JSON from outside, or checks it before another parser decodes it.
+/// A pull parser for untrusted JSON (RFC 8259), which can also validate input for another parser.
 ///
-/// Other parsers take the last of two equal keys, any depth, and round what no number can hold; two
-/// parsers that disagree about one text have let people in before (CVE-2017-12635). Grammar: RFC
-/// 8259.
+/// It refuses duplicate keys, deep nesting and numbers out of range, which other parsers accept in
+/// differing ways. Such disagreement between parsers has caused privilege escalation elsewhere
+/// (CVE-2017-12635).
 package struct StrictJSON {
-    /// Deepest nesting.
     package static let depthMax = 32
-    /// Highest whole number that every reader of JSON holds exactly (RFC 8259, §6).
+    /// The largest integer that every JSON parser represents exactly (RFC 8259, §6).
     package static let integerMax: Int64 = (1 << 53) - 1
-    /// Why a text was refused.
     package struct Failure: Error, Equatable {
-        /// What is wrong.
         package let reason: String
-        /// Where, in bytes.
+        /// The byte offset of the error.
         package let offset: Int
     }
 
@@ -23,8 +20,7 @@ package struct StrictJSON {
     private var depth = 0
     private var limit = StrictJSON.depthMax
 
-    /// Refuses anything but one JSON value with distinct keys, shallow, with numbers that fit a
-    /// double.
+    /// Throws unless `bytes` is exactly one JSON value that meets the rules above.
     package static func check(
         _ bytes: [UInt8], depth: Int = StrictJSON.depthMax
     ) throws(Failure) {
@@ -34,7 +30,7 @@ package struct StrictJSON {
         try scanner.end()
     }
 
-    /// Begins to read; the bytes must be UTF-8.
+    /// Throws unless the bytes are valid UTF-8.
     package init(_ bytes: [UInt8]) throws(Failure) {
         guard bytes.withUnsafeBufferPointer({ Self.isUTF8($0) }) else {
             throw Failure(reason: "not valid UTF-8", offset: 0)
@@ -43,7 +39,7 @@ package struct StrictJSON {
     }
 
     private static func isUTF8(_ bytes: UnsafeBufferPointer<UInt8>) -> Bool {
-        // ASCII, as most of it is, eight bytes at a time.
+        // Most input is ASCII, which can be checked eight bytes at a time.
         let raw = UnsafeRawBufferPointer(bytes)
         var index = 0
         while index + 8 <= raw.count {
@@ -61,7 +57,7 @@ package struct StrictJSON {
         return true
     }
 
-    /// A refusal of what stands here.
+    /// Creates an error at the current offset.
     package func failure(_ reason: String) -> Failure { Failure(reason: reason, offset: offset) }
 
     private var next: UInt8? { offset < bytes.count ? bytes[offset] : nil }
@@ -88,7 +84,7 @@ package struct StrictJSON {
         }
     }
 
-    /// Nothing may follow the value.
+    /// Throws if anything but white space remains.
     package mutating func end() throws(Failure) {
         skipSpace()
         guard offset == bytes.count else { throw failure("unexpected data after the value") }
@@ -96,13 +92,13 @@ package struct StrictJSON {
 
     // MARK: Objects and arrays
 
-    /// The names of an object's members so far.
+    /// The member names seen so far in one object, for detecting duplicates.
     package struct Members {
         fileprivate var names: [ArraySlice<UInt8>] = []
         fileprivate var many: Set<ArraySlice<UInt8>> = []
 
         fileprivate mutating func insert(_ name: ArraySlice<UInt8>) -> Bool {
-            // A set costs more than a look at a few.
+            // For a few names, a linear search is cheaper than a set.
             if names.count < 8 {
                 if names.contains(name) { return false }
                 if names.isEmpty { names.reserveCapacity(8) }
@@ -114,7 +110,6 @@ package struct StrictJSON {
         }
     }
 
-    /// Goes into an object.
     package mutating func beginObject() throws(Failure) -> Members {
         try descend()
         skipSpace()
@@ -122,7 +117,7 @@ package struct StrictJSON {
         return Members()
     }
 
-    /// The name of the next member, before its value; nil at the object's end.
+    /// Reads the next member's name and stops before its value; nil at the end of the object.
     package mutating func nextMember(_ members: inout Members) throws(Failure) -> String? {
         try nextName(&members).map { String(decoding: $0, as: UTF8.self) }
     }
@@ -149,10 +144,9 @@ package struct StrictJSON {
         return nil
     }
 
-    /// How many elements an array had so far.
+    /// The number of elements read so far from one array.
     package struct Elements { fileprivate var count = 0 }
 
-    /// Goes into an array.
     package mutating func beginArray() throws(Failure) -> Elements {
         try descend()
         skipSpace()
@@ -182,12 +176,11 @@ package struct StrictJSON {
 
     // MARK: Values
 
-    /// What kinds of values there are.
     package enum Kind {
         case object, array, text, number, bool, null
     }
 
-    /// Of which kind the next value is, if it is one.
+    /// The kind of the next value according to its first byte. The value may still be malformed.
     package var kind: Kind {
         let first = bytes[offset...].first { !Self.isSpace($0) }
         return switch first {
@@ -200,7 +193,7 @@ package struct StrictJSON {
         }
     }
 
-    /// Whether the value is null, which is passed over then.
+    /// Consumes the next value if it is null, and returns whether it was.
     package mutating func isNull() throws(Failure) -> Bool {
         skipSpace()
         guard next == UInt8(ascii: "n") else { return false }
@@ -208,7 +201,6 @@ package struct StrictJSON {
         return true
     }
 
-    /// A value that is true or false.
     package mutating func bool() throws(Failure) -> Bool {
         skipSpace()
         let isTrue = next == UInt8(ascii: "t")
@@ -216,12 +208,11 @@ package struct StrictJSON {
         return isTrue
     }
 
-    /// A string.
     package mutating func text() throws(Failure) -> String {
         String(decoding: try stringSlice(), as: UTF8.self)
     }
 
-    /// The bytes of a value as they stand, checked.
+    /// Validates the next value and returns its source bytes.
     package mutating func raw() throws(Failure) -> [UInt8] {
         skipSpace()
         let start = offset
@@ -229,7 +220,7 @@ package struct StrictJSON {
         return Array(bytes[start..<offset])
     }
 
-    /// Passes over a value, checking it.
+    /// Validates and skips the next value.
     package mutating func skipValue() throws(Failure) {
         skipSpace()
         switch next {
@@ -251,7 +242,7 @@ package struct StrictJSON {
         for index in 0..<text.utf8CodeUnitCount { try expect(text.utf8Start[index]) }
     }
 
-    /// Reads a string; escapes are resolved, so that two spellings of one key are one key.
+    /// Reads a string and resolves its escapes, so that two spellings of one key compare equal.
     package mutating func string() throws(Failure) -> [UInt8] { Array(try stringSlice()) }
 
     /// Only a string with escapes is copied.
@@ -315,7 +306,7 @@ package struct StrictJSON {
         return value
     }
 
-    /// A number; what a double cannot hold is refused.
+    /// Skips a number, and refuses one that overflows a double.
     private mutating func number() throws(Failure) {
         let start = offset
         if next == UInt8(ascii: "-") { offset += 1 }
@@ -340,13 +331,13 @@ package struct StrictJSON {
         }
     }
 
-    /// A whole number that a double holds exactly, so that no reader rounds it.
+    /// Reads an integer that a double represents exactly, so that no other parser rounds it.
     package mutating func integer() throws(Failure) -> Int64 {
         skipSpace()
         let start = offset
         try number()
         let text = String(decoding: bytes[start..<offset], as: UTF8.self)
-        // 1.0 is a whole number, too.
+        // 1.0 counts as an integer too.
         let value = Int64(text) ?? Double(text).flatMap { Int64(exactly: $0) }
         guard let value, (-Self.integerMax...Self.integerMax).contains(value) else {
             throw failure("expected an integer of at most 53 bits")

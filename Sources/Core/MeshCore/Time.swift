@@ -1,31 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A point on a node's monotonic clock, in nanoseconds since some start of its own.
+/// A point on a node's monotonic clock, whose origin is arbitrary.
 public struct Instant: Hashable, Comparable, Sendable {
     /// Nanoseconds since the clock's start.
     public let nanoseconds: Int64
 
-    /// Names a point.
+    /// Creates an instant.
     public init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
-    /// The point `duration` later, held at the ends of the range.
+    /// The instant `duration` later. It saturates instead of overflowing.
     public func advanced(by duration: Duration) -> Instant {
         let (sum, overflow) = nanoseconds.addingReportingOverflow(duration.nanoseconds)
         guard overflow else { return Instant(nanoseconds: sum) }
         return Instant(nanoseconds: duration < .zero ? .min : .max)
     }
 
-    /// How long from `earlier` to here.
+    /// The time elapsed since `earlier`.
     public func since(_ earlier: Instant) -> Duration {
         .nanoseconds(nanoseconds.subtractingReportingOverflow(earlier.nanoseconds).partialValue)
     }
 
-    /// Earlier is less.
+    /// Orders chronologically.
     public static func < (lhs: Instant, rhs: Instant) -> Bool { lhs.nanoseconds < rhs.nanoseconds }
 }
 
 extension Duration {
-    /// The duration in whole nanoseconds, held at the ends of the range.
+    /// The duration in whole nanoseconds. It saturates instead of overflowing.
     public var nanoseconds: Int64 {
         let (seconds, attoseconds) = components
         let (product, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
@@ -38,28 +38,28 @@ extension Duration {
     public var seconds: Double { Double(nanoseconds) / 1e9 }
 }
 
-/// A hybrid logical clock's stamp: 48 bits of milliseconds since 1970, then a 16-bit counter.
+/// A hybrid logical timestamp: 48 bits of milliseconds since 1970, then a 16-bit counter.
 ///
-/// It orders siblings for display and breaks ties between concurrent writes; no rule of validity
-/// reads it. Source: Kulkarni et al., "Logical Physical Clocks", 2014.
+/// It orders concurrent versions for display and breaks ties between them, but never decides
+/// whether a record is valid. See Kulkarni et al., "Logical Physical Clocks", 2014.
 public struct HybridTime: Hashable, Comparable, Sendable {
     /// `milliseconds << 16 | counter`.
     public let value: UInt64
 
-    /// Takes the number as it stands in a record.
+    /// Wraps a value that was read from a record.
     public init(_ value: UInt64) { self.value = value }
 
     /// Milliseconds since 1970 by the writer's clock.
     public var milliseconds: UInt64 { value >> 16 }
 
-    /// How far stamps may go before the wall clock, in milliseconds: what a clock that is stepped
-    /// back a little asks for, and no more.
+    /// How far timestamps may run ahead of the wall clock, in milliseconds. It is just enough to
+    /// absorb a small backward step of the clock.
     public static let leadMax: UInt64 = 60_000
 
-    /// The next stamp after this one for a wall clock that reads `wall` milliseconds.
+    /// The next timestamp, given a wall clock that reads `wall` milliseconds.
     ///
-    /// It does not fall where a clock is stepped back a little. A clock that stood years ahead and
-    /// was mended is believed at once: causes order the versions of a key, stamps break ties only.
+    /// Timestamps keep rising if the clock steps back by up to `leadMax`. After a larger correction
+    /// they follow the clock at once. That is safe because causality orders the versions of a key.
     public func next(wall: UInt64) -> HybridTime {
         let clamped = min(wall, UInt64.max >> 16)
         let now = HybridTime(clamped << 16)
@@ -67,6 +67,6 @@ public struct HybridTime: Hashable, Comparable, Sendable {
         return max(now, HybridTime(value + 1))
     }
 
-    /// Earlier is less.
+    /// Orders chronologically.
     public static func < (lhs: HybridTime, rhs: HybridTime) -> Bool { lhs.value < rhs.value }
 }

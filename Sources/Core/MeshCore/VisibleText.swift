@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 extension StringProtocol {
-    /// The text as a terminal may be given it: each character that moves the cursor, hides or
-    /// reorders what is shown, or ends the line, as an escape such as `\u{1b}`.
+    /// The text made safe for a terminal. Characters that move the cursor, hide or reorder text, or
+    /// end the line become escapes such as `\u{1b}`.
     ///
-    /// Names, keys and reasons come from whoever wrote them. Escaped are the Unicode categories
-    /// control (C0, DEL, C1), format (bidirectional and zero-width characters, tags), line and
+    /// Use it for untrusted text such as names and keys. It escapes the Unicode categories control
+    /// (C0, DEL, C1), format (bidirectional and zero-width characters, tags), line separator and
     /// paragraph separator.
     package var visible: String {
         let plain = String(self)
@@ -21,7 +21,7 @@ extension StringProtocol {
         return text
     }
 
-    /// JSON with the same characters of its strings as escapes of JSON.
+    /// Like `visible`, for JSON text: it uses `\uXXXX` escapes, so the result is still valid JSON.
     package var visibleJSON: String {
         if utf8.allSatisfy({ $0 < 0x7f }) { return String(self) }
         var text = ""

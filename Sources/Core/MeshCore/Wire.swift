@@ -1,27 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Why bytes from outside were refused; nothing was changed.
+/// Why untrusted bytes could not be decoded. No state has changed.
 public enum WireError: Error, Hashable {
-    /// A field asks for more bytes than there are.
+    /// The input ends inside a field.
     case truncated(wanted: Int, left: Int)
     /// Bytes follow the last field.
     case trailing(Int)
     /// A length or count above its limit, found before anything was allocated.
     case tooLong(String, Int, limit: Int)
-    /// A field with a value that its type does not have.
+    /// The named field has an invalid value.
     case invalid(String)
-    /// A list that must ascend does not.
+    /// The named list is not in ascending order.
     case unordered(String)
 }
 
-/// Reads fields from bytes that came from outside: every step is checked, none can trap.
+/// Decodes binary fields from untrusted bytes. Every read is bounds-checked, so none can trap.
 public struct WireReader {
     private let bytes: [UInt8]
     /// Where the next field begins.
     public private(set) var offset: Int
     private let end: Int
 
-    /// Reads all of `bytes`.
+    /// Starts at the first byte.
     public init(_ bytes: [UInt8]) {
         self.bytes = bytes
         offset = 0
@@ -31,12 +31,12 @@ public struct WireReader {
     /// How many bytes are left.
     public var left: Int { end - offset }
 
-    /// Refuses bytes after the last field: one value has one encoding.
+    /// Throws if any bytes remain, so that each value has exactly one encoding.
     public func finish() throws(WireError) {
         if left != 0 { throw .trailing(left) }
     }
 
-    /// Takes `count` bytes.
+    /// Reads `count` bytes.
     public mutating func take(_ count: Int) throws(WireError) -> [UInt8] {
         guard count >= 0, count <= left else { throw .truncated(wanted: count, left: left) }
         defer { offset += count }
@@ -90,7 +90,7 @@ public struct WireReader {
         throw .invalid("varint")
     }
 
-    /// A signed number as a varint: 0, −1, 1, −2, … are 0, 1, 2, 3, ….
+    /// A zigzag varint: 0, −1, 1, −2, … are encoded as 0, 1, 2, 3, ….
     public mutating func signed() throws(WireError) -> Int64 {
         let value = try varint()
         return Int64(bitPattern: value >> 1) ^ -Int64(bitPattern: value & 1)
@@ -105,7 +105,7 @@ public struct WireReader {
         return Int(value)
     }
 
-    /// 32 bytes, of the meaning that is wanted.
+    /// 32 bytes, wrapped in the requested type.
     @inlinable public mutating func bytes32<Value: FixedBytes>() throws(WireError) -> Value {
         Value(try takeBytes32())
     }
@@ -142,12 +142,12 @@ public struct WireReader {
         return text
     }
 
-    /// An author: node key, then life.
+    /// An author: the node ID, then the writer generation.
     public mutating func author() throws(WireError) -> Author {
         Author(node: try bytes32(), life: Life(try u64()))
     }
 
-    /// A sequence from 1 to `Dot.sequenceMax`; 0 too where `orZero`.
+    /// A sequence number from 1 to `Dot.sequenceMax`, or from 0 if `orZero` is true.
     public mutating func sequence(orZero: Bool = false) throws(WireError) -> UInt64 {
         let value = try u64()
         guard value <= Dot.sequenceMax, orZero || value > 0 else { throw .invalid("sequence") }
@@ -172,20 +172,20 @@ public struct WireReader {
     }
 }
 
-/// Writes fields in the one form that `WireReader` accepts.
+/// Encodes binary fields in the canonical form that `WireReader` accepts.
 ///
-/// Lengths are the caller's to keep within their limits: a value beyond one is our own bug.
+/// The caller must keep lengths within their limits. Exceeding one is a programming error.
 public struct WireWriter {
     /// What has been written.
     public private(set) var bytes: [UInt8] = []
 
-    /// Begins with nothing.
+    /// Creates an empty writer.
     public init(reserving capacity: Int = 0) { bytes.reserveCapacity(capacity) }
 
     /// Appends bytes as they are.
     public mutating func append(_ more: some Collection<UInt8>) { bytes.append(contentsOf: more) }
 
-    /// The same for an array, which is most of what is written. Other modules cannot specialise.
+    /// A fast path for arrays, because other modules cannot specialise the generic overload.
     public mutating func append(_ more: [UInt8]) { bytes.append(contentsOf: more) }
 
     /// Appends 32 bytes.
@@ -223,7 +223,7 @@ public struct WireWriter {
         bytes.append(UInt8(rest))
     }
 
-    /// A signed number as a varint: 0, −1, 1, −2, … are 0, 1, 2, 3, ….
+    /// A zigzag varint: 0, −1, 1, −2, … are encoded as 0, 1, 2, 3, ….
     public mutating func signed(_ value: Int64) {
         varint(UInt64(bitPattern: (value << 1) ^ (value >> 63)))
     }
@@ -251,7 +251,7 @@ public struct WireWriter {
         append(value)
     }
 
-    /// An author: node key, then life.
+    /// An author: the node ID, then the writer generation.
     public mutating func author(_ value: Author) {
         append(value.node)
         u64(value.life.value)

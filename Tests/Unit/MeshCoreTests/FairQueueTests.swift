@@ -4,7 +4,7 @@ import MeshCore
 import Testing
 
 @Suite struct `A fair queue` {
-    @Test func `gives one of each in turn, and of each in order`() {
+    @Test func `alternates between owners and keeps each owner's items in order`() {
         var queue = FairQueue<String, Int>()
         for number in 0..<1000 { queue.add(number, for: "flood") }
         queue.add(5000, for: "till")

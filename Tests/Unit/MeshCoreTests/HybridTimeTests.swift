@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import Testing
+
+@Suite struct `A hybrid clock` {
+    @Test func `keeps rising when the wall clock steps back a little`() {
+        let first = HybridTime(0).next(wall: 1_800_000_000_000)
+        let second = first.next(wall: 1_800_000_000_000 - HybridTime.leadMax)
+        #expect(second > first)
+    }
+
+    @Test func `follows a wall clock that is corrected after being years ahead`() {
+        let wrong = HybridTime(0).next(wall: 4_102_444_800_000)
+        let mended = wrong.next(wall: 1_800_000_000_000)
+        #expect(mended.milliseconds == 1_800_000_000_000)
+        #expect(mended.next(wall: 1_800_000_000_000) > mended)
+    }
+
+    @Test func `does not overflow at the maximum value`() {
+        #expect(HybridTime(.max).next(wall: .max).milliseconds == .max >> 16)
+        #expect(HybridTime(.max).next(wall: 0) == HybridTime(0))
+    }
+}
