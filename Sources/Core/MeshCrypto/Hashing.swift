@@ -39,9 +39,9 @@ package enum Blake2b {
     }
 }
 
-/// A salt that both ends of a link know, under which they compare short hashes.
+/// A key for the short hashes that the two ends of a link compare.
 ///
-/// Nobody can prepare records whose short hashes collide under a salt that does not exist yet.
+/// Each link has a fresh salt, so an attacker cannot prepare colliding records in advance.
 package struct Salt: Hashable, Sendable {
     private let key: [UInt8]
 

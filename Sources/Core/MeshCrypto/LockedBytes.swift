@@ -2,21 +2,20 @@
 
 internal import CSodium
 
-/// A secret that is wiped when nobody needs it any more; if so asked, in memory of its own, never
-/// swapped out, between pages that nobody may touch (`sodium_malloc`).
+/// Memory for a secret, which is wiped on deallocation.
 ///
-/// Such memory costs four mappings a key, of which a process has 65,530: enough for the keys of a
-/// server, and not for those of a simulation. Where the system lets a process lock none, the rest
-/// holds all the same.
+/// With `isGuarded`, it comes from `sodium_malloc`: it is never swapped out and has guard pages.
+/// That costs four of a process's 65,530 mappings per key, which suits a server but not a
+/// simulation with many keys. If the system forbids locking memory, the other protections remain.
 final class LockedBytes: Sendable {
-    /// Where they lie: written once, before anybody else knows of it.
+    /// The pointer, as an integer. The memory is written only in `init`, so sharing it is safe.
     private let address: UInt
     private let count: Int
     private let isGuarded: Bool
 
-    /// - Parameter fill: writes the secret to `count` bytes of zero.
+    /// - Parameter fill: writes the secret into `count` zeroed bytes.
     init(count: Int, isGuarded: Bool, _ fill: (UnsafeMutablePointer<UInt8>) -> Void) {
-        precondition(sodium_init() >= 0, "the library starts")
+        precondition(sodium_init() >= 0, "libsodium failed to initialise")
         let guarded = isGuarded ? sodium_malloc(count) : nil
         let base = guarded ?? .allocate(byteCount: count, alignment: 16)
         sodium_memzero(base, count)
@@ -34,10 +33,9 @@ final class LockedBytes: Sendable {
         base.deallocate()
     }
 
-    /// Gives the bytes to a call into libsodium.
     func withBytes<T>(_ body: (UnsafePointer<UInt8>) -> T) -> T {
         guard let base = UnsafeRawPointer(bitPattern: address) else {
-            preconditionFailure("a key lies somewhere")
+            preconditionFailure("the secret's address is null")
         }
         return body(base.assumingMemoryBound(to: UInt8.self))
     }

@@ -5,11 +5,10 @@ package import MeshCore
 
 /// An X25519 key pair (RFC 7748). It has no description, so that it cannot reach a log.
 package struct AgreementKey: Sendable {
-    /// What the other side needs of it.
     package let publicKey: Bytes32
     private let locked: LockedBytes
 
-    /// Makes the pair that belongs to `secret`; see `SigningKey` of where it lies.
+    /// Derives the key pair from `secret`. `LockedBytes` explains `isGuarded`.
     package init(secret: Bytes32, isGuarded: Bool = false) {
         locked = LockedBytes(count: 32, isGuarded: isGuarded) {
             $0.update(from: secret.array, count: 32)
@@ -30,7 +29,7 @@ package struct AgreementKey: Sendable {
 
 /// ChaCha20-Poly1305 (RFC 8439) with Noise's nonce: four zero bytes, then a little-endian counter.
 package enum ChaChaPoly {
-    /// Bytes that sealing adds.
+    /// The bytes that encryption adds.
     package static let tagByteCount = 16
 
     /// Encrypts and authenticates.
@@ -45,7 +44,7 @@ package enum ChaChaPoly {
         return out
     }
 
-    /// Decrypts; nil if anything was changed.
+    /// Returns nil if authentication fails.
     package static func open(
         _ sealed: [UInt8], key: Bytes32, counter: UInt64, authenticating data: [UInt8]
     ) -> [UInt8]? {
@@ -68,7 +67,6 @@ package enum ChaChaPoly {
 
 /// The 512-bit BLAKE2b functions that Noise builds on.
 package enum NoiseHash {
-    /// Bytes of a hash.
     package static let byteCount = 64
 
     /// BLAKE2b-512.

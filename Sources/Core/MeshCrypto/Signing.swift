@@ -3,9 +3,8 @@
 internal import CSodium
 package import MeshCore
 
-/// What a signature is for; its label is the first thing that is signed.
-///
-/// A signature made for one purpose can therefore never serve for another.
+/// The purpose of a signature. Its label prefixes the signed bytes (domain separation), so a
+/// signature made for one purpose is never valid for another.
 package enum SigningContext: String, CaseIterable, Sendable {
     case root = "MESH1 root"
     case ticket = "MESH1 ticket"
@@ -36,7 +35,7 @@ package enum SigningContext: String, CaseIterable, Sendable {
         return label
     }
 
-    /// The bytes that are signed or named: label, mesh, length, body.
+    /// The bytes to sign or hash: the label, the mesh ID, the body's length and the body.
     package func message(mesh: MeshID, body: [UInt8]) -> [UInt8] {
         var writer = WireWriter(reserving: 72 + body.count)
         writer.append(label)
@@ -49,7 +48,6 @@ package enum SigningContext: String, CaseIterable, Sendable {
 
 /// A detached Ed25519 signature, 64 bytes.
 package struct Signature: Hashable, Sendable {
-    /// Bytes of a signature.
     package static let byteCount = 64
 
     /// R, then S.
@@ -64,28 +62,24 @@ package struct Signature: Hashable, Sendable {
 
 /// An Ed25519 public key.
 package struct VerifyingKey: Hashable, Sendable {
-    /// The key's bytes.
     package let id: Bytes32
 
-    /// Names a key; `isValid` says whether it may be used.
+    /// Does not validate the key; see `isValid`.
     package init(_ id: Bytes32) { self.id = id }
 
-    /// The key that a node is named after.
+    /// A node's ID is its public key.
     package init(_ node: NodeID) { id = node.bytes }
 
-    /// The node that has this key.
     package var node: NodeID { NodeID(id) }
 
-    /// Whether the key is a canonical point of the prime-order group: checked once, where a key
-    /// enters.
+    /// Whether the key is a canonical point of the prime-order group. Check it once, on input.
     package var isValid: Bool { Sodium.isValidPoint(id.array) }
 
-    /// Verifies by the strict rule: R a valid point of the prime-order group, and the equation
-    /// without a cofactor, so that two nodes never disagree about one record.
+    /// Verifies strictly, so that two nodes never disagree about a signature: R must be a valid
+    /// point of the prime-order group, and the cofactorless equation must hold.
     ///
-    /// The key itself must have passed `isValid`. A libsodium that compares R with what it computed
-    /// from that key takes no other R than such a point; one that leaves out the cofactor must be
-    /// asked, which takes as long as the rest.
+    /// The key must have passed `isValid`. A libsodium that compares R byte by byte then enforces
+    /// the rule itself. Other versions need an explicit check of R, which doubles the cost.
     package func verify(_ signature: Signature, over message: [UInt8]) -> Bool {
         guard Sodium.comparesR || Sodium.isValidPoint(Array(signature.bytes.prefix(32))) else {
             return false
@@ -93,7 +87,7 @@ package struct VerifyingKey: Hashable, Sendable {
         return accepts(signature, over: message)
     }
 
-    /// What libsodium alone says.
+    /// libsodium's result, without the extra check of R.
     func accepts(_ signature: Signature, over message: [UInt8]) -> Bool {
         crypto_sign_verify_detached(
             signature.bytes, message, UInt64(message.count), id.array) == 0
@@ -102,14 +96,12 @@ package struct VerifyingKey: Hashable, Sendable {
 
 /// An Ed25519 key pair. It has no description, so that it cannot reach a log.
 package struct SigningKey: Sendable {
-    /// What others know of it.
     package let publicKey: VerifyingKey
     private let secret: LockedBytes
 
-    /// Makes the pair that belongs to `seed`.
+    /// Derives the key pair from `seed`.
     ///
-    /// - Parameter isGuarded: whether the secret lies in memory of its own, as that of a running
-    ///   server does.
+    /// - Parameter isGuarded: whether to keep the secret in locked memory, as a server does.
     package init(seed: Bytes32, isGuarded: Bool = false) {
         var publicBytes = [UInt8](repeating: 0, count: 32)
         secret = LockedBytes(count: Int(crypto_sign_SECRETKEYBYTES), isGuarded: isGuarded) {
@@ -119,14 +111,14 @@ package struct SigningKey: Sendable {
         publicKey = VerifyingKey(Bytes32(filling: { $0.update(from: publicBytes, count: 32) }))
     }
 
-    /// The secret from which the pair is made, for its file.
+    /// The seed of the key pair, which is what a key file stores.
     package var seed: Bytes32 {
         Bytes32(filling: { pointer in
             secret.withBytes { _ = crypto_sign_ed25519_sk_to_seed(pointer, $0) }
         })
     }
 
-    /// Signs bytes as they are.
+    /// Signs raw bytes, without a `SigningContext`.
     package func sign(_ message: [UInt8]) -> Signature {
         var bytes = [UInt8](repeating: 0, count: Signature.byteCount)
         secret.withBytes {
@@ -154,7 +146,6 @@ extension VerifyingKey {
 }
 
 extension WireReader {
-    /// A signature, 64 bytes.
     package mutating func signature() throws(WireError) -> Signature {
         guard let signature = Signature(try take(Signature.byteCount)) else {
             throw .invalid("signature")

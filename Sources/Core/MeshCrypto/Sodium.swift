@@ -3,12 +3,12 @@
 internal import CSodium
 internal import MeshCore
 
-/// The library that does our cryptography, once it has shown that it does what we need.
+/// The start-up self-test and utilities of libsodium, which implements this module's primitives.
 package enum Sodium {
     /// Initialises libsodium and runs the known-answer test of strict verification.
     ///
-    /// Every program calls this before anything else; a failure means that records could be judged
-    /// differently here than elsewhere, so the program must not start.
+    /// Every program calls this before anything else. After a failure this node might disagree with
+    /// others about which signatures are valid, so the program must not start.
     package static func start() throws(SodiumError) {
         guard sodium_init() >= 0 else { throw .initialisation }
         for vector in StrictVectors.all {
@@ -23,7 +23,7 @@ package enum Sodium {
         guard key.publicKey.verify(signature, over: [1, 2, 3]),
             !key.publicKey.verify(signature, over: [1, 2, 4])
         else { throw .knownAnswer("sign and verify") }
-        // Made with this very key.
+        // The vector was signed with the key above.
         let cofactored = Hex.decode(StrictVectors.cofactored.signature).flatMap { Signature($0) }
         guard let cofactored, key.publicKey.id == Self.cofactoredKey,
             !key.publicKey.verify(cofactored, over: StrictVectors.cofactored.message)
@@ -37,7 +37,7 @@ package enum Sodium {
         return bytes
     }
 
-    /// Compares in a time that does not tell where two secrets differ.
+    /// Compares two secrets in constant time.
     package static func equal(_ lhs: [UInt8], _ rhs: [UInt8]) -> Bool {
         lhs.count == rhs.count && sodium_memcmp(lhs, rhs, lhs.count) == 0
     }
@@ -74,7 +74,6 @@ package enum SodiumError: Error, Hashable {
 }
 
 extension SodiumError: CustomStringConvertible {
-    /// What failed, and what to do.
     package var description: String {
         switch self {
         case .initialisation: "libsodium could not be initialised (no entropy?)"
@@ -84,10 +83,10 @@ extension SodiumError: CustomStringConvertible {
     }
 }
 
-/// Points whose validity every node must judge alike.
+/// Test vectors for Ed25519 edge cases, on whose validity all nodes must agree.
 enum StrictVectors {
-    /// A signature whose R has the point of order 2 added to it, made for that R by whoever holds
-    /// the key: the equation holds once the cofactor is left out.
+    /// A signature whose signer added the point of order 2 to R. It satisfies the cofactored
+    /// equation, but not the cofactorless one.
     static let cofactored = (
         key: "03a107bff3ce10be1d70dd18e74bc09967e4d6309ba50d5f1ddc8664125531b8",
         message: [1, 2, 3] as [UInt8],

@@ -8,12 +8,10 @@ package final class RunningHash {
     private let state = UnsafeMutableRawPointer.allocate(
         byteCount: crypto_generichash_statebytes(), alignment: 64)
 
-    /// Starts with empty input.
     package init() { crypto_generichash_init(OpaquePointer(state), nil, 0, 32) }
 
     deinit { state.deallocate() }
 
-    /// Appends input.
     package func update(_ bytes: ArraySlice<UInt8>) {
         bytes.withUnsafeBufferPointer {
             _ = crypto_generichash_update(OpaquePointer(state), $0.baseAddress, UInt64($0.count))
@@ -29,7 +27,6 @@ package final class RunningHash {
 /// One direction of libsodium's `crypto_secretstream_xchacha20poly1305`: a sequence of encrypted
 /// messages that cannot be changed, reordered or truncated without detection.
 package struct SecretStream {
-    /// The length of a key.
     package static let keyByteCount = 32
     /// The length of the header that precedes the messages.
     package static let headerByteCount = 24

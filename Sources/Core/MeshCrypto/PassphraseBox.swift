@@ -3,15 +3,13 @@
 internal import CSodium
 internal import MeshCore
 
-/// A secret in a file, sealed under a passphrase: whoever copies the file has to guess it, at a
-/// price that was set as it was sealed.
+/// Encrypts a secret under a passphrase, for storage in a file.
 ///
-/// Argon2id makes the key (RFC 9106; `crypto_pwhash`), XSalsa20-Poly1305 seals
-/// (`crypto_secretbox`).
-/// Layout: `mesh-sealed-1` and a line feed, u32 passes, u32 KiB of memory, 16 bytes of salt, 24 of
-/// nonce, then the box.
+/// Argon2id derives the key (RFC 9106; `crypto_pwhash`) and XSalsa20-Poly1305 encrypts
+/// (`crypto_secretbox`). The format is `mesh-sealed-1` and a line feed, u32 passes, u32 KiB of
+/// memory, a 16-byte salt, a 24-byte nonce, and then the authenticated ciphertext.
 package enum SealedBytes {
-    /// What guessing costs.
+    /// The Argon2id parameters, which set the cost of each guess at the passphrase.
     package struct Cost: Sendable {
         let passes: UInt32
         let kibibytes: UInt32
@@ -20,9 +18,8 @@ package enum SealedBytes {
         package static let moderate = Cost(passes: 3, kibibytes: 256 << 10)
     }
 
-    /// Shortest passphrase, in bytes.
     package static let passphraseBytesMin = 8
-    /// Most passes and memory that a file may ask for: it may be anybody's.
+    /// The file is untrusted, so the work that it can demand is limited.
     private static let most = Cost(passes: 16, kibibytes: 1 << 20)
 
     private static let magic = Array("mesh-sealed-1\n".utf8)
@@ -30,12 +27,10 @@ package enum SealedBytes {
     private static let nonceByteCount = 24
     private static let tagByteCount = 16
 
-    /// Whether bytes of a file claim to be a sealed secret.
+    /// Whether the bytes start with this format's magic string.
     package static func isSealed(_ bytes: [UInt8]) -> Bool { bytes.starts(with: magic) }
 
-    /// Seals a secret.
-    ///
-    /// - Throws: `noMemory` where the machine has too little for the cost.
+    /// - Throws: `noMemory` if the machine has too little memory for `cost`.
     package static func seal(
         _ secret: [UInt8], under passphrase: [UInt8], cost: Cost = .moderate
     ) throws(SealError) -> [UInt8] {
@@ -55,7 +50,6 @@ package enum SealedBytes {
         return writer.bytes + box
     }
 
-    /// Opens a sealed secret.
     package static func open(
         _ bytes: [UInt8], with passphrase: [UInt8]
     ) throws(SealError) -> [UInt8] {
@@ -95,20 +89,18 @@ package enum SealedBytes {
     }
 }
 
-/// Why a secret was not sealed or opened.
+/// Why a secret could not be encrypted or decrypted.
 package enum SealError: Error, Hashable {
-    /// The bytes are no sealed secret, or were cut off.
+    /// The bytes are truncated or in another format.
     case malformed
-    /// It asks for more time or memory than ours ever do.
+    /// The file demands more time or memory than the limit.
     case tooDear
-    /// The passphrase is another, or the bytes were changed.
+    /// The passphrase is wrong, or the bytes were modified.
     case wrongPassphrase
-    /// The machine has too little memory for it.
     case noMemory
 }
 
 extension SealError: CustomStringConvertible {
-    /// What happened, for a person.
     package var description: String {
         switch self {
         case .malformed: "the encrypted file is truncated or malformed"

@@ -3,24 +3,22 @@
 internal import CSodium
 package import MeshCore
 
-/// Seals what lies on a disk under a key that does not: whoever carries the disk away reads none of
-/// it.
+/// Encrypts stored data under a key that is not on the same disk, so a stolen disk is unreadable.
 ///
-/// XChaCha20-Poly1305 (`crypto_aead_xchacha20poly1305_ietf`) with a nonce of chance for each box;
-/// not `crypto_secretstream`, since rows are read and dropped one by one, in any order.
-/// Layout of a box: u8 1, 24 bytes of nonce, the sealed bytes, 16 of tag.
+/// Each value becomes a box: the version byte 1, a random 24-byte nonce, the XChaCha20-Poly1305
+/// ciphertext and a 16-byte tag. `crypto_secretstream` would not do, because rows are read and
+/// deleted individually, in any order.
 package final class StorageSeal: Sendable {
     private static let version: UInt8 = 1
     private static let nonceByteCount = 24
     private static let tagByteCount = 16
-    /// By how much a box is longer than what it holds, in bytes.
+    /// The bytes that encryption adds to a value.
     package static let overhead = 1 + nonceByteCount + tagByteCount
 
     private let locked: LockedBytes
-    /// What names the key, and tells nothing of it.
+    /// Identifies the key without revealing it.
     package let name: Digest
 
-    /// Takes a key.
     package init(_ key: Bytes32) {
         locked = LockedBytes(count: 32, isGuarded: true) { target in
             for (place, byte) in key.array.enumerated() { target[place] = byte }
@@ -28,36 +26,32 @@ package final class StorageSeal: Sendable {
         name = Self.name(of: key)
     }
 
-    /// What names a key: BLAKE2b-256 of a label and the key.
     package static func name(of key: Bytes32) -> Digest {
         Blake2b.hash(Array("MESH1 storage".utf8) + key.array)
     }
 
-    /// The key, for a keeper.
+    /// The raw key, for escrow at another server.
     package var key: Bytes32 {
         locked.withBytes { Bytes32(Array(UnsafeBufferPointer(start: $0, count: 32))) } ?? .zero
     }
 
-    /// Seals bytes.
     package func seal(_ bytes: [UInt8]) -> [UInt8] {
         let nonce = Sodium.random(Self.nonceByteCount)
         let head = 1 + Self.nonceByteCount
         return [UInt8](unsafeUninitializedCapacity: bytes.count + Self.overhead) { box, count in
             box[0] = Self.version
             for (place, byte) in nonce.enumerated() { box[1 + place] = byte }
-            guard let base = box.baseAddress else { preconditionFailure("a box has bytes") }
+            guard let base = box.baseAddress else { preconditionFailure("the buffer is empty") }
             let code = locked.withBytes { key in
                 crypto_aead_xchacha20poly1305_ietf_encrypt(
                     base + head, nil, bytes, UInt64(bytes.count), nil, 0, nil, nonce, key)
             }
-            precondition(code == 0, "sealing has no failure")
+            precondition(code == 0, "encryption cannot fail")
             count = bytes.count + Self.overhead
         }
     }
 
-    /// Opens a box.
-    ///
-    /// - Returns: nil if it is none of this key, or has rotted.
+    /// Returns nil if the box is corrupt or was encrypted under another key.
     package func open(_ box: [UInt8]) -> [UInt8]? {
         guard box.count >= Self.overhead, box.first == Self.version else { return nil }
         let head = 1 + Self.nonceByteCount
