@@ -25,7 +25,6 @@ package struct FleetChange: Hashable, Sendable {
     /// The longest encoded change, in bytes.
     package static let byteCountMax = 4608
 
-    /// What it sets.
     package let setting: Setting
     /// Milliseconds since 1970 by the signer's clock. Orders the changes of one setting.
     package let created: UInt64
@@ -95,7 +94,6 @@ package struct FleetChange: Hashable, Sendable {
         return seeds
     }
 
-    /// The document as it is stored and sent.
     package var encoded: [UInt8] { document.encoded }
 
     /// The hash of the document. In hexadecimal it is the key of its record.

@@ -4,30 +4,28 @@ package import MeshCore
 
 /// What a grant lets a node do.
 package enum Verb: UInt8, CaseIterable, Sendable {
-    /// Hold a scope and hand it to apps.
+    /// Replicate a scope and serve it to applications.
     case read = 1
-    /// Write records where the namespace's policy admits the writer.
+    /// Write records, if the namespace's policy admits the writer.
     case write = 2
-    /// Write where the policy says `central`, and define namespaces.
+    /// Write to namespaces that only the centre may write, and define namespaces.
     case govern = 3
 }
 
 /// One permission in a ticket: a verb over a namespace and an audience.
 ///
-/// Names are compared whole, never by prefix: a grant for site `1` says nothing about site `10`.
+/// Names are matched exactly, never by prefix: a grant for site `1` does not cover site `10`.
 package struct Grant: Hashable, Sendable {
-    /// What may be done.
     package let verb: Verb
     /// The namespace, or nil for every one.
     package let namespace: String?
-    /// The audience, or nil for every one that `range` leaves.
+    /// The audience, or nil for all audiences within `range`.
     package let audience: Audience?
     /// Limits the sites of a grant without an audience. `@all` and groups are not affected.
     package let range: SiteRange?
 
     private static let (everyAudienceTag, rangeTag): (UInt8, UInt8) = (0xff, 0xfe)
 
-    /// Names a permission.
     package init(_ verb: Verb, namespace: String? = nil, audience: Audience? = nil) {
         self.verb = verb
         self.namespace = namespace
@@ -35,7 +33,7 @@ package struct Grant: Hashable, Sendable {
         range = nil
     }
 
-    /// Names a permission for `@all`, every group and a range of sites.
+    /// Creates a permission for `@all`, every group and a range of sites.
     package init(_ verb: Verb, namespace: String? = nil, range: SiteRange) {
         (self.verb, self.namespace, audience, self.range) = (verb, namespace, nil, range)
     }
@@ -83,18 +81,17 @@ package struct Grant: Hashable, Sendable {
         }
     }
 
-    /// What the servers of a site are given: their own site's data, their groups', and what is for
-    /// all.
+    /// The grants of a non-central server: read `@all`, and read and write its site and groups.
     package static func edge(site: String, groups: [String]) -> [Grant] {
         let audiences = [Audience.all, .site(site)] + groups.sorted().map { .group($0) }
         return audiences.map { Grant(.read, audience: $0) }
             + audiences.dropFirst().map { Grant(.write, audience: $0) }
     }
 
-    /// What a central server is given: everything.
+    /// The grants of a central server, which may do everything.
     package static let central = Verb.allCases.map { Grant($0) }
 
-    /// What a partition's server is given: its range, its own site and the shared central site.
+    /// The grants in a sharded centre: a range of sites, the server's site and the shared one.
     package static func partition(_ range: SiteRange, site: String, centre: String) -> [Grant] {
         Verb.allCases.flatMap { verb in
             [Grant(verb, range: range)] + [site, centre].map { Grant(verb, audience: .site($0)) }

@@ -3,34 +3,33 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// The commits that stand of one log of a revoked server.
+/// The commits that remain valid in one log of a revoked server.
 ///
-/// A cut ends a log. Whoever stole the server's key could still sign other commits for places
-/// before it, so a revocation also names lists of the commits that stood when it was made, by their
-/// hashes. Layout: the article `TrustDocuments`.
+/// A revocation cuts each log off at a sequence number, but a thief of the server's key could still
+/// sign different commits below the cutoff. The revocation therefore also refers to sorted lists of
+/// the hashes of the commits that existed then. The format is in the article `TrustDocuments`.
 package struct Inventory: Sendable {
-    /// The namespace of the lists; each has the audience of the log that it is of.
+    /// The namespace that stores the lists. Each has the same audience as its log.
     package static let namespace = "_inventory"
-    /// The media type of a list.
     package static let contentType = "application/vnd.mesh.inventory"
-    /// Most commits of one list.
+    /// The maximum number of commits per list.
     package static let commitsMax = 2700
-    /// Most lists of one log.
+    /// The maximum number of lists per log.
     package static let listsMax = 255
-    /// Bytes of a list's name: the beginning of its hash.
+    /// A list is named by this many leading bytes of its hash.
     package static let nameByteCount = 20
-    /// Bytes of a commit's identity that stand in a list. Who has the key can make two commits, so
-    /// half as many bits have to be out of reach.
+    /// The length of a truncated commit hash. The key's holder can choose both commits of a
+    /// collision, so the hash must resist a birthday attack.
     private static let idByteCount = 24
 
     private let lists: [[UInt8]]
 
-    /// Joins lists: what one of them names stands.
+    /// Creates the union of the lists.
     package init(_ lists: [[UInt8]]) { self.lists = lists }
 
-    /// Makes the lists of a log's commits, in the log's order.
+    /// Splits a log's commit hashes, given in log order, into lists.
     ///
-    /// - Returns: none where there are more commits than lists can name.
+    /// - Returns: no lists if there are too many commits.
     package static func lists(of commits: [Digest]) -> [[UInt8]] {
         guard commits.count <= commitsMax * listsMax else { return [] }
         return stride(from: 0, to: commits.count, by: commitsMax).map { start in
@@ -39,7 +38,7 @@ package struct Inventory: Sendable {
         }
     }
 
-    /// Whether a commit stands.
+    /// Whether any list contains the commit, so that it remains valid.
     package func lists(_ commit: Digest) -> Bool {
         let wanted = Self.prefix(commit)
         return lists.contains { Self.holds(wanted, $0) }
@@ -63,23 +62,20 @@ package struct Inventory: Sendable {
         return low < list.count / idByteCount && entry(low).elementsEqual(id)
     }
 
-    // MARK: Records
 
-    /// The name of a list.
     package static func name(of list: [UInt8]) -> [UInt8] {
         Array(Blake2b.hash(list).array.prefix(nameByteCount))
     }
 
-    /// Where a list is kept that is of a log in `scope`.
+    /// The scope that stores the lists for logs in `scope`.
     package static func scope(of scope: Scope) -> Scope {
         Scope(namespace: namespace, audience: scope.audience)
     }
 
-    /// The key of a list.
     package static func key(of name: [UInt8]) -> RecordKey {
-        // Hexadecimal digits are always a key.
+        // Hexadecimal digits always form a valid key.
         guard let key = try? RecordKey(Hex.encode(name)) else {
-            preconditionFailure("a list has a name")
+            preconditionFailure("a hexadecimal name is a valid key")
         }
         return key
     }

@@ -3,16 +3,14 @@
 package import MeshCore
 package import MeshCrypto
 
-/// The secret that every member of a mesh knows, in one of its epochs.
+/// One version (epoch) of the pre-shared secret that all members of a mesh know.
 ///
-/// It keeps outsiders from talking to a node at all; it authenticates nobody.
+/// It keeps outsiders from talking to a node at all, but does not authenticate individual members.
 package struct MeshSecret: Hashable, Sendable {
-    /// Counts changes of the secret, from 1.
+    /// Starts at 1 and increases with each rotation.
     package let epoch: UInt32
-    /// 32 random bytes.
     package let value: Bytes32
 
-    /// Names a secret.
     package init(epoch: UInt32, value: Bytes32) {
         self.epoch = epoch
         self.value = value
@@ -25,24 +23,20 @@ package struct MeshSecret: Hashable, Sendable {
     package var beaconKey: Bytes32 { Blake2b.derive(value, id: 2, context: "MESHbecn") }
 }
 
-/// A change of the mesh's secret, signed by an enrol key: no member can make one up.
+/// A rotation of the mesh secret. An enrol key signs it, so no member can forge one.
 ///
-/// It is a secret itself, and goes over links to members alone. Layout: the article
-/// `TrustDocuments`.
+/// It contains the new secret, so it is sent only over links to members. The format is in the
+/// article `TrustDocuments`.
 package struct SecretDocument: Hashable, Sendable {
-    /// Bytes of an encoded document.
     package static let byteCount = 2 + bodyByteCount + 32 + Signature.byteCount
     private static let bodyByteCount = 1 + 4 + 32 + 1
 
-    /// What holds from now on.
     package let secret: MeshSecret
     /// The signed bytes.
     package let body: [UInt8]
     private let key: Bytes32
-    /// The document as it came.
     package let encoded: [UInt8]
 
-    /// Makes and signs a document.
     package init(_ secret: MeshSecret, key: SigningKey, mesh: MeshID) {
         self.secret = secret
         var writer = WireWriter()
@@ -54,13 +48,14 @@ package struct SecretDocument: Hashable, Sendable {
         (body, self.key, encoded) = (document.body, document.key, document.encoded)
     }
 
-    /// Whether a key signed it that counts.
+    /// Whether a current enrol key signed it, or the root document's allowlist retains it.
     package func isGood(under root: RootDocument) -> Bool {
         root.standing(of: key, as: .enrol, of: body, for: .secret) == .good
     }
 
-    /// Decodes a document and verifies it. One by a retired key, which may have been a thief's,
-    /// opens links where it was taken before: it authenticates nobody, and reaches others.
+    /// Decodes and verifies a document. It accepts a retired key, even a stolen one: a node that
+    /// has already adopted the secret needs it to reach its peers, and the secret authenticates
+    /// nobody.
     package init(decoding bytes: [UInt8], root: RootDocument) throws(TrustError) {
         let name = "mesh secret"
         let document: SignedDocument
@@ -81,23 +76,22 @@ package struct SecretDocument: Hashable, Sendable {
     }
 }
 
-/// The secrets of the last epochs, any of which opens a link.
+/// The secrets of the most recent epochs, any of which is accepted in a link handshake.
 ///
-/// A site that was cut off through several changes links by the newest secret that both ends know,
-/// and is told the others then.
+/// A site that was offline during several rotations connects with the newest secret that both ends
+/// know, and then receives the later ones.
 package struct MeshSecrets: Hashable, Sendable {
-    /// How many epochs are known at most; older ones open nothing.
+    /// Only this many of the newest epochs are accepted.
     package static let epochsMax = 8
 
     /// The secret that came with the ticket.
     package let first: MeshSecret
-    /// The changes since, ascending.
+    /// The later rotations, in ascending order of epoch.
     package let changes: [SecretDocument]
-    /// Every secret that opens a link, the newest first.
+    /// All accepted secrets, newest first.
     package let all: [MeshSecret]
 
-    /// Joins what came with the ticket and what came since; of two changes of one epoch the one
-    /// with the lesser bytes counts, so that all servers say the same.
+    /// If two changes have the same epoch, the lower encoding wins, so that all servers agree.
     package init(_ first: MeshSecret, changes: some Sequence<SecretDocument> = []) {
         self.first = first
         var known: [UInt32: SecretDocument] = [:]
@@ -113,16 +107,15 @@ package struct MeshSecrets: Hashable, Sendable {
         all = Array((newest.map(\.secret) + [first]).prefix(Self.epochsMax))
     }
 
-    /// The secret of the newest epoch.
     package var newest: MeshSecret { all.first ?? first }
 
-    /// The secret of an epoch, where it opens links still.
+    /// The secret of an epoch; nil if it is unknown or too old.
     package subscript(epoch: UInt32) -> MeshSecret? { all.first { $0.epoch == epoch } }
 
-    /// The secrets with a change that was not known; nil where it was, or may not be taken.
+    /// Returns the secrets with `change` applied; nil if it changes nothing or is not allowed.
     ///
-    /// Epochs follow each other: a thief of an enrol key cannot jump to the last of them, and so
-    /// neither shut out whoever has not heard of it nor end all changes.
+    /// Epochs must be consecutive. Otherwise a thief of an enrol key could jump to the highest
+    /// epoch, lock out the nodes that missed it and prevent all further rotations.
     package func taking(_ change: SecretDocument, root: RootDocument) -> MeshSecrets? {
         let (following, isOver) = newest.epoch.addingReportingOverflow(1)
         guard !isOver, change.secret.epoch <= following, change.isGood(under: root) else {

@@ -4,12 +4,12 @@ package import MeshCore
 
 /// Which central site is responsible for which sites, according to the known certificates.
 ///
-/// Where ranges overlap, the oldest partition owns the slots. A new partition therefore owns
+/// The centre can be sharded into partitions, each serving a range of the slots to which site names
+/// hash. Where ranges overlap, the oldest partition owns the slots. A new partition therefore owns
 /// nothing while it fills, and takes over when the last server of its predecessor has left.
 package struct PartitionMap: Equatable, Sendable {
     /// The central servers of one site.
     package struct Partition: Equatable, Sendable {
-        /// The site's name.
         package let site: String
         /// The sites that it may hold.
         package let range: SiteRange
@@ -19,7 +19,6 @@ package struct PartitionMap: Equatable, Sendable {
 
     /// A range with one owner.
     package struct Share: Hashable, Sendable {
-        /// The slots.
         package let range: SiteRange
         /// The partition's site; nil if no partition covers the range.
         package let owner: String?

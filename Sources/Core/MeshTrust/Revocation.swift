@@ -3,46 +3,36 @@
 package import MeshCore
 package import MeshCrypto
 
-/// The end of one node's membership, signed by a revoke key: what of its logs stands, and no more.
+/// A signed document that ends a node's membership and says how much of each log remains valid.
 ///
-/// Of the logs of which it speaks, one that it does not name has nothing that stands. So a stolen
-/// key cannot write where the list forgot to look. Layout: the article `TrustDocuments`.
+/// A log that lies within `span` but has no cutoff is entirely void, so a stolen key cannot write
+/// to a log that the operator overlooked. The format is in the article `TrustDocuments`.
 package struct Revocation: Hashable, Sendable {
-    /// Longest encoded revocation, in bytes.
     package static let byteCountMax = 60 << 10
-    /// Most logs of which something stands.
     package static let cutsMax = 1024
-    /// Most tickets that one names.
     package static let serialsMax = 16
-    /// Longest reason, in bytes.
     package static let reasonBytesMax = 200
     /// The namespace whose records are revocations.
     package static let namespace = "_revoked"
-    /// Where they are: every node holds all.
+    /// Every node holds all revocations.
     package static let scope = Scope(namespace: namespace, audience: .all)
-    /// The media type of such a record.
     package static let contentType = "application/vnd.mesh.revocation"
 
-    /// The extension that names tickets.
+    /// The tag of the extension that encodes `serials`.
     private static let ticketsTag: UInt8 = 1
-    /// The extension that says of which logs it speaks.
+    /// The tag of the extension that encodes `span`.
     private static let spanTag: UInt8 = 2
-    /// Bytes that the longest span takes.
     private static let spanByteCountMax = 512
 
-    /// Where a log of the node ends.
+    /// The point after which one of the node's logs is void.
     package struct Cut: Hashable, Comparable, Sendable {
-        /// The log's scope.
         package let scope: Scope
-        /// Which life of the node.
         package let life: Life
-        /// The last sequence that stands, at least 1.
+        /// The last valid sequence number, at least 1.
         package let through: UInt64
-        /// The names of the lists that say which commits stand up to there; none where that was not
-        /// known for sure.
+        /// The names of the `Inventory` lists of valid commits; empty if those were not all known.
         package let lists: [[UInt8]]
 
-        /// Names a cut.
         package init(scope: Scope, life: Life, through: UInt64, lists: [[UInt8]] = []) {
             self.scope = scope
             self.life = life
@@ -50,33 +40,29 @@ package struct Revocation: Hashable, Sendable {
             self.lists = lists
         }
 
-        /// Which log it is of.
         package var log: Log { Log(scope: scope, life: life) }
 
-        /// Orders by scope, then life.
         package static func < (lhs: Cut, rhs: Cut) -> Bool {
             (lhs.log, lhs.through) < (rhs.log, rhs.through)
         }
     }
 
-    /// Who is no member any more.
     package let node: NodeID
-    /// Milliseconds since 1970 by the signer's clock; shown, never judged by.
+    /// Milliseconds since 1970 by the signer's clock. It is only displayed.
     package let created: UInt64
-    /// What the operator said of it; may be empty.
+    /// The operator's explanation, which may be empty.
     package let reason: String
-    /// The logs of which it speaks.
+    /// The range of logs that this document covers.
     package let span: Span
-    /// Where they end, ascending.
+    /// In ascending order.
     package let cuts: [Cut]
-    /// The serials of its tickets, ascending: nobody is a member by one of them any more, whatever
-    /// identity was made with a copy of it.
+    /// The serials of the node's tickets, ascending. Any other node that enrolled with a copy of
+    /// one of them is excluded too.
     package let serials: [[UInt8]]
-    /// Whether it counts; false for one by a retired key that no list names.
+    /// False if a retired key signed it and the root document's allowlist omits it.
     package let stands: Bool
     /// The signed bytes.
     package let body: [UInt8]
-    /// The document as it came.
     package let encoded: [UInt8]
 
     /// Makes and signs a revocation; the caller has checked that it `fits`.
@@ -85,11 +71,11 @@ package struct Revocation: Hashable, Sendable {
         serials: [[UInt8]] = [], key: SigningKey, mesh: MeshID
     ) {
         precondition(Self.fits(reason: reason, cuts: cuts), "the caller checks the size")
-        precondition(cuts.allSatisfy { span.contains($0.log) }, "the caller shares the cuts out")
+        precondition(cuts.allSatisfy { span.contains($0.log) }, "a cutoff is outside the span")
         precondition(
             serials.count <= Self.serialsMax
                 && serials.allSatisfy { $0.count == Ticket.serialByteCount },
-            "a node has so many tickets at most")
+            "the serials are too many or malformed")
         self.node = node
         self.created = created
         self.reason = reason
@@ -145,8 +131,8 @@ package struct Revocation: Hashable, Sendable {
 
     /// Decodes a revocation and verifies it against the root document.
     ///
-    /// One by a retired key is a document still, since every server must keep the same records.
-    /// What it says counts only if it `stands`.
+    /// One signed by a retired key still decodes, because all servers must store the same records.
+    /// It takes effect only if `isTrusted`.
     package init(decoding bytes: [UInt8], root: RootDocument) throws(TrustError) {
         let document: SignedDocument
         do throws(WireError) {
@@ -181,7 +167,7 @@ package struct Revocation: Hashable, Sendable {
         return text
     }
 
-    /// The extensions, ascending by tag: the tickets, the logs of which it speaks.
+    /// Decodes the optional extensions, which must be in ascending order of tag.
     private static func extensions(
         _ reader: inout WireReader
     ) throws(WireError) -> (serials: [[UInt8]], span: Span) {
@@ -236,12 +222,12 @@ package struct Revocation: Hashable, Sendable {
         return names
     }
 
-    /// The key of the record that carries it: the node's, then its own name.
+    /// The key of the record that stores it: the node ID, then a prefix of the document's hash.
     package var key: RecordKey {
         let name = Hex.encode(Blake2b.hash(encoded).array.prefix(16))
-        // Hexadecimal digits and one slash are always a key.
+        // Hexadecimal digits with one slash always form a valid key.
         guard let key = try? RecordKey("\(node)/\(name)") else {
-            preconditionFailure("a revocation has a name")
+            preconditionFailure("a hexadecimal path is a valid key")
         }
         return key
     }

@@ -3,61 +3,52 @@
 package import MeshCore
 
 extension Revocation {
-    /// A log of the node.
+    /// Identifies one log of the revoked node.
     package struct Log: Hashable, Comparable, Sendable {
-        /// Its scope.
         package let scope: Scope
-        /// Which life of the node.
         package let life: Life
 
-        /// Names a log.
         package init(scope: Scope, life: Life) {
             self.scope = scope
             self.life = life
         }
 
-        /// Orders by scope, then life.
         package static func < (lhs: Log, rhs: Log) -> Bool {
             (lhs.scope, lhs.life) < (rhs.scope, rhs.life)
         }
     }
 
-    /// The logs of which a revocation speaks.
+    /// The range of logs that a revocation covers.
     ///
-    /// A server that was switched on daily for years has more logs than one revocation can name. So
-    /// several share them out, in the order of logs, and each counts without the others.
+    /// A server that was rebooted daily for years has more logs than fit into one revocation. Its
+    /// sorted logs are then split among several, each of which is valid on its own.
     package struct Span: Hashable, Sendable {
-        /// The log after which it begins; nil if it begins with the first.
+        /// The exclusive lower bound; nil if there is none.
         package let after: Log?
-        /// Its last log; nil if it has all that follow.
+        /// The inclusive upper bound; nil if there is none.
         package let through: Log?
 
-        /// Names a span.
         package init(after: Log? = nil, through: Log? = nil) {
             self.after = after
             self.through = through
         }
 
-        /// All logs.
         package static let all = Span()
 
-        /// Whether a log is in it.
         package func contains(_ log: Log) -> Bool {
             after.map { $0 < log } ?? true && through.map { log <= $0 } ?? true
         }
     }
 
-    /// What one of several revocations says that together are about all logs of a node.
+    /// The contents of one of several revocations that together cover all logs of a node.
     package struct Share: Sendable {
-        /// The logs of which it speaks.
         package let span: Span
-        /// What stands of them.
         package let cuts: [Cut]
     }
 
-    /// Shares cuts out among as many revocations as it takes, one at least.
+    /// Splits cutoffs among as many revocations as needed, and at least one.
     ///
-    /// - Parameter most: cuts of one.
+    /// - Parameter countMax: the maximum number of cutoffs per revocation.
     package static func shares(
         of cuts: [Cut], reason: String, most: Int = cutsMax
     ) -> [Share] {

@@ -2,14 +2,14 @@
 
 package import MeshCore
 
-/// What stands of the logs of revoked nodes, from all revocations that are known.
+/// An index of all known revocations: who is revoked, and how much of each log remains valid.
 package struct RevokedLogs: Sendable {
     private var words = ShardedDictionary<NodeID, [Words]>()
     private var nodesByPrefix = ShardedDictionary<UInt64, [NodeID]>()
     private var serials = ShardedDictionary<[UInt8], Void>()
     private var logsOfLists = ShardedDictionary<[UInt8], (scope: Scope, author: Author)>()
 
-    /// What one revocation says.
+    /// The cutoffs of one revocation.
     private struct Words: Hashable {
         let span: Revocation.Span
         let ends: [Revocation.Log: End]
@@ -20,11 +20,10 @@ package struct RevokedLogs: Sendable {
         let lists: [[UInt8]]
     }
 
-    /// Nobody is revoked.
     package init() {}
 
-    /// Adds a revocation; each log ends at the least of all cuts. One that does not stand cuts
-    /// nothing, and its lists are named all the same.
+    /// Adds a revocation. If several cover a log, the lowest cutoff wins. An untrusted revocation
+    /// has no effect, except that its `Inventory` lists become known.
     package mutating func add(_ revocation: Revocation) {
         for cut in revocation.cuts {
             let author = Author(node: revocation.node, life: cut.life)
@@ -39,7 +38,7 @@ package struct RevokedLogs: Sendable {
         set((words[revocation.node] ?? []) + [said], for: revocation.node)
     }
 
-    /// Takes out a node whose enrol key the mesh has retired: nothing that it wrote stands.
+    /// Voids all logs of a node whose enrol key has been retired.
     package mutating func retire(_ node: NodeID) { set([Words(span: .all, ends: [:])], for: node) }
 
     private mutating func set(_ all: [Words], for node: NodeID) {
@@ -56,27 +55,26 @@ package struct RevokedLogs: Sendable {
     /// The revoked nodes whose first eight bytes are this big-endian number.
     package func nodes(withPrefix prefix: UInt64) -> [NodeID] { nodesByPrefix[prefix] ?? [] }
 
-    /// Whether a node is no member any more.
     package func contains(_ node: NodeID) -> Bool { words[node] != nil }
 
-    /// Whether nobody is a member by a ticket any more.
+    /// Whether the ticket is revoked, and with it every node that enrolled with it.
     package func contains(_ ticket: Ticket) -> Bool { serials[ticket.serial] != nil }
 
-    /// The last sequence of a log that stands, 0 if nothing does; nil where its node is a member,
-    /// or no document that is here speaks of the log.
+    /// The last valid sequence number of a log, or 0 if all of it is void. It is nil if no known
+    /// revocation covers the log.
     package func end(of author: Author, in scope: Scope) -> UInt64? {
         let log = Revocation.Log(scope: scope, life: author.life)
         return words[author.node]?.filter { $0.span.contains(log) }
             .map { $0.ends[log]?.through ?? 0 }.min()
     }
 
-    /// The names of the lists of what stands of a log: those of each revocation together.
+    /// The names of a log's `Inventory` lists, grouped by revocation.
     package func lists(of author: Author, in scope: Scope) -> [[[UInt8]]] {
         let log = Revocation.Log(scope: scope, life: author.life)
         return (words[author.node] ?? []).compactMap { $0.ends[log]?.lists }
             .filter { !$0.isEmpty }
     }
 
-    /// The log that a list is of; nil where no revocation names it.
+    /// The log that an `Inventory` list describes; nil if no revocation refers to the list.
     package func log(ofList name: [UInt8]) -> (scope: Scope, author: Author)? { logsOfLists[name] }
 }

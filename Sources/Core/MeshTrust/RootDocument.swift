@@ -3,31 +3,30 @@
 package import MeshCore
 package import MeshCrypto
 
-/// The document that a mesh stands on: who may enrol and revoke nodes, signed by offline keys.
+/// A mesh's root of trust: the keys that may enrol and revoke nodes, signed by offline root keys.
 ///
-/// The hash of its first version is the mesh's identity, so the document proves itself to whoever
-/// knows the identity. Keys are changed by a later version, which a threshold of the one before and
-/// of its own keys has signed. All versions are kept, so a box that was off for a year can walk
-/// from the one that it knows to the newest. Layout: the article `TrustDocuments`.
+/// The mesh ID is the hash of the first version, so anyone who knows the ID can verify the
+/// document. Keys are rotated by appending a version, which a threshold of both the previous and
+/// the new root keys must sign. All versions are retained, so a host that was offline for a year
+/// can verify the chain from the version that it knows. The format is in the article
+/// `TrustDocuments`.
 ///
 /// It is an immutable class, so that a copy costs one retain.
 package final class RootDocument: Sendable {
-    /// Most keys of one role.
+    /// The maximum number of keys per role.
     package static let keysMax = 16
-    /// Longest body of one version, in bytes.
+    /// The maximum size of one version's body.
     package static let byteCountMax = 4096
-    /// Most versions.
     package static let versionsMax = 96
-    /// Longest encoding of all versions, in bytes.
+    /// The maximum size of all versions together.
     package static let chainBytesMax = 48 << 10
 
-    /// One version of the document.
     package struct Version: Sendable {
         /// 1 for the first.
         package let number: UInt32
-        /// What people call the mesh.
+        /// The mesh's name.
         package let name: String
-        /// Milliseconds since 1970 by the maker's clock; shown, never judged by.
+        /// Milliseconds since 1970 by the signer's clock. It is only displayed.
         package let created: UInt64
         /// How many root keys must sign.
         package let threshold: UInt8
@@ -37,44 +36,37 @@ package final class RootDocument: Sendable {
         package let enrolKeys: [Bytes32]
         /// Keys that sign revocations, ascending.
         package let revokeKeys: [Bytes32]
-        /// The version before, and the list of what stands of retired keys; nil for the first.
+        /// Nil for the first version.
         package let link: Link?
         /// The signed bytes.
         package let body: [UInt8]
-        /// One signature of each signing root key, by its index, ascending.
+        /// The signatures of this version's root keys, by ascending index into `rootKeys`.
         package let signatures: [(index: UInt8, signature: Signature)]
-        /// The same by the root keys of the version before; none for the first.
+        /// The signatures of the previous version's root keys; empty for the first version.
         package let earlierSignatures: [(index: UInt8, signature: Signature)]
     }
 
-    /// What ties a version to the one before.
+    /// Chains a version to its predecessor.
     package struct Link: Hashable, Sendable {
-        /// The hash of what was signed of the version before.
+        /// The hash of the previous version's signed message.
         package let previous: Digest
-        /// The hash of the list; see `Honours`.
+        /// The hash of this version's `Allowlist`.
         package let honours: Digest
     }
 
     /// All versions, the newest last.
     package let versions: [Version]
-    /// The newest.
     package let current: Version
-    /// What of retired keys stands, where the list is held.
+    /// The signatures of retired keys that remain valid; empty unless `hasAllowlist`.
     package let honours: Honours
-    /// The mesh that this document founds.
     package let meshID: MeshID
 
-    /// The number of the newest version.
     package var version: UInt32 { current.number }
-    /// What people call the mesh.
     package var name: String { current.name }
-    /// The keys of the newest version that sign tickets and policies.
     package var enrolKeys: [Bytes32] { current.enrolKeys }
-    /// The keys of the newest version that sign revocations.
     package var revokeKeys: [Bytes32] { current.revokeKeys }
 
-    /// Whether the list of what stands of retired keys is here; a box that has just joined gets it
-    /// with its first link.
+    /// Whether the current version's allowlist is present. A new node gets it from its first peer.
     package var isWhole: Bool { current.link.map { $0.honours == honours.hash } ?? true }
 
     /// Makes and signs the first version with all the given root keys.
@@ -99,10 +91,10 @@ package final class RootDocument: Sendable {
         meshID = MeshID(Blake2b.hash(message).bytes)
     }
 
-    /// The document with a further version, signed by those of `signers` whose keys are root keys
-    /// of the newest version or of the further one.
+    /// Returns the document with a new version, signed by those `signers` that are root keys of the
+    /// current or the new version.
     ///
-    /// - Throws: where that does not make it valid, by the error that a reader of it would give.
+    /// - Throws: the error that a decoder would report, if the result is invalid.
     package func next(
         created: UInt64, threshold: UInt8, roots: [Bytes32], enrol: [Bytes32],
         revoke: [Bytes32], honours: Honours, signers: [SigningKey]
@@ -123,12 +115,11 @@ package final class RootDocument: Sendable {
         return try RootDocument(decoding: writer.bytes, honours: honours)
     }
 
-    /// Decodes and verifies a document: the form, the keys and the signatures of each version.
+    /// Decodes a document and verifies the format, keys and signatures of every version.
     ///
     /// - Parameters:
-    ///   - honours: the list, where it is at hand. One that is not the newest version's own is not
-    ///     taken.
-    ///   - mesh: whose document it must be; what a stranger sends is judged no further than that.
+    ///   - allowlist: is ignored unless it belongs to the newest version.
+    ///   - mesh: the expected mesh. Another mesh's document is refused before any signature check.
     package init(
         decoding bytes: [UInt8], honours: Honours = Honours([]), of mesh: MeshID? = nil
     ) throws(TrustError) {
@@ -166,14 +157,14 @@ package final class RootDocument: Sendable {
         self.honours = isOwn ? honours : Honours([])
     }
 
-    /// All versions with their signatures, as they are stored and carried.
+    /// All versions with their signatures, but without the allowlist.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         for version in versions { Self.encode(version, to: &writer) }
         return writer.bytes
     }
 
-    /// The document and its list as links, files and the HTTP API carry them.
+    /// The document together with its allowlist, for links, files and the HTTP API.
     package var carried: [UInt8] {
         var writer = WireWriter()
         writer.long(encoded)
@@ -181,10 +172,9 @@ package final class RootDocument: Sendable {
         return writer.bytes
     }
 
-    /// Longest carried document, in bytes.
     package static let carriedBytesMax = 8 + chainBytesMax + Honours.countMax * 32
 
-    /// Decodes and verifies a document with its list.
+    /// Decodes and verifies a `bundle`.
     package convenience init(carried bytes: [UInt8], of mesh: MeshID? = nil) throws(TrustError) {
         let (document, list): ([UInt8], [UInt8])
         do throws(WireError) {
@@ -199,24 +189,24 @@ package final class RootDocument: Sendable {
         guard isWhole else { throw .wrongHonours }
     }
 
-    /// What links tell the newest version by: the beginning of its hash.
+    /// A prefix of the newest version's hash, by which peers compare their documents.
     package var tag: [UInt8] { Array(Self.hash(current, in: meshID).array.prefix(8)) }
 
-    /// The document with its list, where that is at hand: one that is not its own changes nothing.
+    /// Returns the document with this allowlist, or with an empty one if it does not match.
     package func with(_ honours: Honours) throws(TrustError) -> RootDocument {
         try RootDocument(decoding: encoded, honours: honours, of: meshID)
     }
 
-    /// What a file is called that holds the list: by its hash, so that the one of this version and
-    /// that of the next lie side by side until the document itself has changed.
+    /// The allowlist's file name. It contains the hash, so that the old and the new list can
+    /// coexist until the document's own file has been replaced.
     package var honoursFile: String? {
         current.link.map { "honours-" + Hex.encode($0.honours.array.prefix(8)) }
     }
 
-    /// Whether a document goes on where this one ends.
+    /// Whether `other` has its allowlist, and adds versions or the missing allowlist to this one.
     package func isSucceeded(by other: RootDocument) -> Bool { other.isWhole && lacks(other) }
 
-    /// Whether a document would succeed this one if it had its list.
+    /// Like `isSucceeded(by:)`, but `other` need not have its allowlist.
     package func lacks(_ other: RootDocument) -> Bool {
         other.meshID == meshID
             && (other.version > version || (other.version == version && !isWhole))
@@ -224,10 +214,10 @@ package final class RootDocument: Sendable {
     }
 }
 
-// MARK: What keys of several versions have signed
+// MARK: Signatures by current and retired keys
 
 extension RootDocument {
-    /// What keys of the document do, beside signing its next version.
+    /// The purpose of a key other than a root key.
     package enum Role: Sendable {
         /// Signs tickets and policies.
         case enrol
@@ -235,15 +225,15 @@ extension RootDocument {
         case revoke
     }
 
-    /// What a signature of a known key is worth.
+    /// Whether a signature by a known key is still accepted.
     package enum Standing: Hashable, Sendable {
-        /// It counts: by a key of the newest version, or listed as one that stands.
+        /// The key is current, or the signed document is on the allowlist.
         case good
-        /// By a key that was taken out, and not listed.
+        /// The key was retired, and the signed document is not on the allowlist.
         case retired
     }
 
-    /// What a key's signature of a body is worth; nil for a key that no version names.
+    /// Whether a signature of `body` by `key` is accepted; nil if no version lists the key.
     package func standing(
         of key: Bytes32, as role: Role, of body: [UInt8], for context: SigningContext
     ) -> Standing? {
@@ -263,11 +253,9 @@ extension RootDocument.Version {
 }
 
 extension RootDocument: Hashable {
-    /// Two documents are one if their bytes and what they hold of the list are.
     package static func == (lhs: RootDocument, rhs: RootDocument) -> Bool {
         lhs.encoded == rhs.encoded && lhs.isWhole == rhs.isWhole
     }
 
-    /// Hashes the mesh's identity.
     package func hash(into hasher: inout Hasher) { hasher.combine(meshID) }
 }

@@ -3,9 +3,9 @@
 internal import MeshCore
 internal import MeshCrypto
 
-/// The bytes of a root document's versions, and whether their signatures are good.
+/// The encoding and the signature checks of a root document's versions.
 extension RootDocument {
-    /// The extension that ties a version to the one before.
+    /// The tag of the extension that encodes a `Link`.
     static let linkTag: UInt8 = 1
 
     struct Fields {

@@ -3,27 +3,27 @@
 package import MeshCore
 package import MeshCrypto
 
-/// A body with one signature by a key of the root document: what revocations, policies and changes
-/// of the secret are, each under a label of its own. Layout: the article `TrustDocuments`.
+/// A body with one signature by a key of the root document. Revocations, policies and secret
+/// rotations use this envelope, each with its own `SigningContext`. The format is in the article
+/// `TrustDocuments`.
 package struct SignedDocument: Hashable, Sendable {
     /// The signed bytes.
     package let body: [UInt8]
-    /// Who signed.
+    /// The signer's public key.
     package let key: Bytes32
     private let signature: Signature
 
-    /// Signs a body.
     package init(_ body: [UInt8], _ context: SigningContext, key: SigningKey, mesh: MeshID) {
         self.body = body
         self.key = key.publicKey.id
         signature = key.sign(body, for: context, in: mesh)
     }
 
-    /// Reads all of `bytes`; the signature is not judged yet.
+    /// Decodes all of `bytes` without verifying the signature.
     ///
     /// - Parameters:
-    ///   - name: what it is, for errors.
-    ///   - limit: longest body, in bytes.
+    ///   - name: the kind of document, for error messages.
+    ///   - limit: the maximum size of the body, in bytes.
     package init(
         decoding bytes: [UInt8], name: String, limit: Int
     ) throws(WireError) {
@@ -34,7 +34,6 @@ package struct SignedDocument: Hashable, Sendable {
         try reader.finish()
     }
 
-    /// Body, key, signature.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         writer.medium(body)
@@ -43,10 +42,9 @@ package struct SignedDocument: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Verifies the signature.
+    /// Verifies the signature and returns whether the root document still accepts it.
     ///
-    /// - Returns: what it is worth under the root document.
-    /// - Throws: `unknown` for a key that no version of it names.
+    /// - Throws: `unknown` if no version of the root document lists the key.
     package func verify(
         _ name: String, _ context: SigningContext, by role: RootDocument.Role,
         root: RootDocument, unknown: TrustError

@@ -3,7 +3,8 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// A range of hash slots, and so the sites whose names hash into it. See `TrustDocuments`.
+/// A range of the slots to which site names hash. The centre can be sharded into partitions, each
+/// of which serves one range. See the article `TrustDocuments`.
 package struct SiteRange: Hashable, Sendable, CustomStringConvertible {
     /// Every site.
     package static let all = SiteRange(0 ... .max)
@@ -11,7 +12,6 @@ package struct SiteRange: Hashable, Sendable, CustomStringConvertible {
     /// Never empty.
     package let slots: ClosedRange<UInt16>
 
-    /// Creates a range.
     package init(_ slots: ClosedRange<UInt16>) { self.slots = slots }
 
     /// Parses exactly what `description` prints.
@@ -34,7 +34,7 @@ package struct SiteRange: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// Whether this range supplies a scope to a feed of all partitions. Every partition holds the
-    /// scopes of no site, and the first range supplies them.
+    /// scopes that belong to no site, so only the first range supplies them.
     package func feeds(_ scope: Scope) -> Bool {
         if case .site(let site) = scope.audience { contains(site: site) } else { slots.contains(0) }
     }

@@ -3,24 +3,22 @@
 package import MeshCore
 package import MeshCrypto
 
-/// A ticket as a person carries it: text with everything a new node needs, and a checksum.
+/// The text that an operator gives to a new node: its `Ticket` (the permission to enrol), all else
+/// that it needs to join the mesh, and a checksum.
 package struct TicketFile: Sendable {
-    /// What the text begins with.
     package static let prefix = "mesh-ticket-1:"
-    /// Most seed addresses in one ticket.
     package static let seedsMax = 16
 
     /// The mesh to join.
     package let root: RootDocument
-    /// What the node is admitted for.
     package let ticket: Ticket
-    /// Which enrol key signed.
+    /// The enrol key that signed the ticket.
     package let enrolKey: Bytes32
     /// Its signature over the ticket's body.
     package let enrolSignature: Signature
-    /// The secret of the ticket's key, used once and forgotten.
+    /// The seed of the ticket's private key. The node uses it once and does not store it.
     package let ticketSeed: Bytes32
-    /// The mesh's shared secret, in its last epochs.
+    /// The most recent versions of the mesh's pre-shared secret.
     package let secrets: MeshSecrets
     /// Addresses to dial across the WAN, `host:port`.
     package let seeds: [String]
@@ -61,7 +59,7 @@ package struct TicketFile: Sendable {
         return Self.prefix + "\n" + lines.joined(separator: "\n") + "\n"
     }
 
-    /// Reads the text; white space is ignored, anything else that is wrong is named.
+    /// Parses and verifies the text, ignoring white space.
     package init(text: String) throws(TrustError) {
         guard text.hasPrefix(Self.prefix) else {
             throw .notATicket("it does not begin with '\(Self.prefix)'")
@@ -127,7 +125,7 @@ package struct TicketFile: Sendable {
         return list
     }
 
-    /// Uses the ticket: a certificate for the node whose keys these are.
+    /// Redeems the ticket for a certificate of the node with these keys.
     package func certificate(node: SigningKey, linkKey: Bytes32) -> Certificate {
         Certificate(
             node: node, linkKey: linkKey, ticket: ticket, enrolKey: enrolKey,

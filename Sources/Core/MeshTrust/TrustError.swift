@@ -4,7 +4,7 @@ package import MeshCore
 
 /// Why a trust document was refused.
 package enum TrustError: Error, Hashable {
-    /// The bytes are not such a document.
+    /// The named document cannot be decoded.
     case malformed(String, WireError)
     /// A version of the root document that this program does not know.
     case unsupportedVersion(UInt32)
@@ -12,30 +12,27 @@ package enum TrustError: Error, Hashable {
     case badThreshold
     /// A signature does not verify.
     case badSignature(String)
-    /// The ticket was signed by a key that this mesh's root does not name: another mesh, or a
-    /// retired key.
+    /// No version of the root document lists the enrol key, which may belong to another mesh.
     case unknownEnrolKey
-    /// The ticket was signed by a key that was taken out of the root document, and is not one of
-    /// those that stand all the same.
+    /// The enrol key was retired, and the signed document is not on the allowlist.
     case retiredEnrolKey
     /// The ticket asks for an operator's approval, and the certificate has none.
     case notApproved
-    /// The revocation was signed by a key that this mesh's root does not name.
+    /// No version of the root document lists the key that signed the revocation.
     case unknownRevokeKey
-    /// A version of the root document that does not follow the one before.
+    /// A version of the root document does not chain to the previous one.
     case notASuccessor
-    /// The list of what stands is not the one that the root document names.
+    /// The allowlist of retired keys' signatures does not match the hash in the root document.
     case wrongHonours
-    /// More versions of the root document than one may have.
+    /// The root document exceeds `RootDocument.versionsMax`.
     case tooManyVersions
-    /// A key of small order or not canonical.
+    /// A key has small order or is not canonical.
     case weakKey
-    /// Text that is not a ticket, or was cut off or mistyped.
+    /// The text is not a ticket, or is truncated or mistyped.
     case notATicket(String)
 }
 
 extension TrustError: CustomStringConvertible {
-    /// What is wrong, for a person.
     package var description: String {
         switch self {
         case .malformed(let what, let error): "the \(what) is malformed: \(error)"

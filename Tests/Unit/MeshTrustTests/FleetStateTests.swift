@@ -78,7 +78,7 @@ import Testing
         #expect(state.current(centre).allows(.govern, offers))
     }
 
-    @Test func `need an enrol key that is current or was honoured`() throws {
+    @Test func `need a current enrol key or an allowlist entry`() throws {
         let setting = north(true, at: 1).setting
         for key in [mesh.identity("c", central: true).nodeKey, mesh.revoke] {
             #expect(throws: TrustError.unknownEnrolKey) {
@@ -117,7 +117,7 @@ import Testing
         let store = try mesh.store(identity)
         try store.certificates.add(carrier.identity.certificate)
         #expect(try await store.take(try message(removal, stamp: 1)).stored == 1)
-        // The commit with the lower hash takes the place.
+        // The lower hash wins a fork, so try enough commits for one to displace the removal.
         for stamp: UInt64 in 1...64 {
             _ = try await store.take(carrier.fill(try message(addition, stamp: stamp).commits))
         }

@@ -8,10 +8,10 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-@Suite struct `A further version of the root document` {
+@Suite struct `A new version of the root document` {
     private let enrol = TestMesh.key(90, 1)
 
-    @Test func `is signed by a threshold of the keys before and of its own`() throws {
+    @Test func `needs a threshold of root keys and succeeds the previous version`() throws {
         let mesh = try TestMesh()
         let new = try mesh.rotated(enrol: [enrol])
         #expect(new.version == 2)
@@ -27,7 +27,7 @@ import Testing
         }
     }
 
-    @Test func `with other root keys needs theirs too`() throws {
+    @Test func `needs both the old and the new root keys when they change`() throws {
         let mesh = try TestMesh()
         let fresh = (0..<3).map { TestMesh.key(91 + $0, 1) }
         func next(_ signers: [SigningKey]) throws -> RootDocument {
@@ -56,7 +56,7 @@ import Testing
         }
     }
 
-    @Test func `follows the very one before`() throws {
+    @Test func `must chain to its exact predecessor`() throws {
         let mesh = try TestMesh()
         let (one, other) = (
             try mesh.rotated(enrol: [enrol]), try mesh.rotated(enrol: [TestMesh.key(90, 2)])
@@ -66,18 +66,18 @@ import Testing
             enrol: one.enrolKeys, revoke: [], honours: Honours([]), signers: mesh.roots)
         #expect(one.isSucceeded(by: third))
         #expect(!other.isSucceeded(by: third))
-        // The third behind the other second, though every signature is good.
+        // Version 3 is refused after a different version 2, although all signatures are valid.
         let tail = third.encoded.dropFirst(one.encoded.count)
         #expect(throws: TrustError.notASuccessor) {
             try RootDocument(decoding: other.encoded + tail)
         }
-        // And without the second.
+        // It is also refused directly after version 1.
         #expect(throws: TrustError.notASuccessor) {
             try RootDocument(decoding: mesh.root.encoded + tail)
         }
     }
 
-    @Test func `is without its list where that is another's`() throws {
+    @Test func `does not accept a mismatched or unsorted allowlist`() throws {
         let mesh = try TestMesh()
         let name: Digest = TestMesh.bytes(1, 1)
         let new = try mesh.rotated(enrol: [enrol], honours: [name])
@@ -102,7 +102,7 @@ import Testing
 @Suite struct `A retired key` {
     private let enrol = TestMesh.key(90, 1)
 
-    @Test func `makes no member but those that are listed`() throws {
+    @Test func `invalidates its certificates unless they are on the allowlist`() throws {
         let mesh = try TestMesh()
         let (stays, goes) = (mesh.identity("stays").certificate, mesh.identity("goes").certificate)
         let root = try mesh.rotated(
@@ -113,12 +113,12 @@ import Testing
         }
         #expect(!Certificate.isRetired(stays.encoded, root: root))
         #expect(Certificate.isRetired(goes.encoded, root: root))
-        // A node starts with its own all the same.
+        // A node must still be able to load its own certificate.
         let own = try Certificate(decoding: goes.encoded, root: root, mayLack: .goodKey)
         #expect(!own.stands)
     }
 
-    @Test func `gives no new policy a namespace, whatever its clock said`() throws {
+    @Test func `cannot override a namespace's policy, even with a later timestamp`() throws {
         let mesh = try TestMesh()
         func document(_ policy: NamespacePolicy, _ created: UInt64, _ key: SigningKey)
             -> PolicyDocument
@@ -139,7 +139,7 @@ import Testing
             PolicyDocument.ordered(bodies + [later.encoded], root: root).first == later)
     }
 
-    @Test func `revokes nobody but whom the list names`() throws {
+    @Test func `invalidates its revocations unless they are on the allowlist`() throws {
         let mesh = try TestMesh()
         let node = mesh.identity("a").certificate.node
         func revocation(_ reason: String) -> Revocation {
@@ -151,9 +151,9 @@ import Testing
         let root = try mesh.rotated(
             revoke: [enrol], honours: [Honours.name(of: honest.body, for: .revocation)])
         #expect(try Revocation(decoding: honest.encoded, root: root).stands)
-        // It stays a document: every server holds the same records.
+        // It still decodes, because all servers must store the same records.
         #expect(try !Revocation(decoding: stolen.encoded, root: root).stands)
-        // A name in the list is one of its kind.
+        // An allowlist entry applies only to its own kind of document.
         let mixed = try mesh.rotated(
             revoke: [enrol], honours: [Honours.name(of: honest.body, for: .ticket)])
         #expect(try !Revocation(decoding: honest.encoded, root: mixed).stands)
@@ -173,7 +173,7 @@ import Testing
             mesh: mesh.root.meshID)
     }
 
-    @Test func `changes one epoch at a time, and the last eight open links`() throws {
+    @Test func `rotates one epoch at a time and retains the last eight`() throws {
         var secrets = MeshSecrets(mesh.secret)
         #expect(secrets.taking(change(3), root: mesh.root) == nil)
         #expect(secrets.taking(change(.max), root: mesh.root) == nil)
@@ -187,7 +187,7 @@ import Testing
         #expect(secrets.taking(change(9), root: mesh.root) == nil)
     }
 
-    @Test func `of one epoch is the same everywhere, whichever change came first`() throws {
+    @Test func `converges in any order when two rotations have the same epoch`() throws {
         let (one, other) = (change(2, 1), change(2, 2))
         let both = [one, other].map { first in
             [one, other].reduce(MeshSecrets(mesh.secret, changes: [first])) { secrets, change in
@@ -197,7 +197,7 @@ import Testing
         #expect(both[0] == both[1])
     }
 
-    @Test func `is changed by no retired key, and by no stranger; what it had changed opens links`()
+    @Test func `cannot be rotated by a retired or unknown key, but past rotations still decode`()
         throws
     {
         let enrol = TestMesh.key(90, 1)

@@ -8,7 +8,7 @@ package struct KeySlot: Sendable {
     private static let version: UInt8 = 1
     private static let checksumByteCount: Int = 16
 
-    /// What a keeper needs to derive the code.
+    /// What a server that escrows the key needs to derive the code.
     package let challenge: UnlockChallenge
     private let keyID: Digest
     private let box: [UInt8]

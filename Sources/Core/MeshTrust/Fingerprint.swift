@@ -3,15 +3,13 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// What names a certificate: people compare it, and an operator approves the certificate by it.
+/// A certificate's hash, in a form that people can compare before an operator approves the server.
 ///
-/// A ticket is a secret until it is used, and can be copied on its way. Where that matters the
-/// ticket asks for approval: its certificate counts for nothing until an enrol key has signed the
-/// certificate's fingerprint, which the operator hears from whoever stands before the box. Layout:
-/// the article `TrustDocuments`.
+/// An enrolment ticket can be copied in transit, so a ticket may require approval. Its certificate
+/// is then invalid until an enrol key has signed the fingerprint, which the operator confirms with
+/// someone at the new host. The format is in the article `TrustDocuments`.
 package struct Fingerprint: Hashable, Sendable {
-    /// Characters that people compare, without hyphens: 100 bits, so that nobody can make another
-    /// certificate of the same.
+    /// The length without hyphens. Its 100 bits make it infeasible to forge a matching certificate.
     package static let characterCount = 20
 
     /// The hash of the certificate's body.
@@ -21,7 +19,7 @@ package struct Fingerprint: Hashable, Sendable {
         hash = Blake2b.hash(SigningContext.certificate.message(mesh: mesh, body: body))
     }
 
-    /// Whether a person means this one: letter case, hyphens and white space do not count.
+    /// Compares with typed text, ignoring case, hyphens and white space.
     package func matches(_ text: String) -> Bool {
         let wanted = text.lowercased().filter { $0 != "-" && !$0.isWhitespace }
         return wanted == characters
@@ -31,14 +29,14 @@ package struct Fingerprint: Hashable, Sendable {
         String(Base32.encode(hash.array).prefix(Self.characterCount))
     }
 
-    /// The signed word of an enrol key.
+    /// Signs the fingerprint with an enrol key.
     func approval(by key: SigningKey, in mesh: MeshID) -> SignedDocument {
         SignedDocument(hash.array, .approval, key: key, mesh: mesh)
     }
 }
 
 extension Fingerprint: CustomStringConvertible {
-    /// Groups of four, as people read it to each other.
+    /// Groups of four characters, for reading aloud.
     package var description: String {
         let all = Array(characters)
         return stride(from: 0, to: all.count, by: 4)

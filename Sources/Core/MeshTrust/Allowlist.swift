@@ -3,14 +3,13 @@
 package import MeshCore
 package import MeshCrypto
 
-/// What stands of the signatures of keys that a root document has retired.
+/// The documents that remain valid although the key that signed them has been retired.
 ///
-/// Nobody can tell by a signature when it was made. So whoever retires a key, because it was stolen
-/// or because its time has come, names what it had signed until then. Anything else of it, whenever
-/// it turns up, counts nowhere. The root document holds the list's hash, so both change together.
-/// Layout: the article `TrustDocuments`.
+/// A signature does not prove when it was made. An operator who retires a key therefore lists what
+/// it has legitimately signed so far, and every other signature by it is invalid. The root document
+/// contains the list's hash, so both change together. The format is in the article
+/// `TrustDocuments`.
 package struct Honours: Hashable, Sendable {
-    /// Most entries.
     package static let countMax = 524_288
     /// The most entries that servers before wire version 4 accept.
     package static let legacyCountMax = 16_384
@@ -18,10 +17,10 @@ package struct Honours: Hashable, Sendable {
     /// The entries in ascending order, as they are stored and sent.
     package let encoded: [UInt8]
 
-    /// The hash that a root document names; of an empty list too.
+    /// The hash by which a root document refers to the list, even an empty one.
     package let hash: Digest
 
-    /// Makes a list; the caller has checked the count.
+    /// The caller has checked the number of entries.
     package init(_ entries: some Sequence<Digest>) {
         var writer = WireWriter()
         for entry in Set(entries).sorted() { writer.append(entry) }
@@ -30,7 +29,7 @@ package struct Honours: Hashable, Sendable {
         precondition(count <= Self.countMax, "the caller checks the count")
     }
 
-    /// Decodes a list: its entries ascending, and nothing else.
+    /// Decodes concatenated hashes, which must be strictly ascending.
     package init(decoding bytes: [UInt8]) throws(TrustError) {
         guard bytes.count <= Self.countMax * 32 else {
             throw .malformed(
@@ -52,15 +51,13 @@ package struct Honours: Hashable, Sendable {
         hash = Blake2b.hash(bytes)
     }
 
-    /// What a signed body is called in a list: the hash of what is signed, without the mesh.
+    /// The entry for a document: the hash of its signed message, with a zero mesh ID.
     package static func name(of body: [UInt8], for context: SigningContext) -> Digest {
         Blake2b.hash(context.message(mesh: .zero, body: body))
     }
 
-    /// How many entries there are.
     package var count: Int { encoded.count / 32 }
 
-    /// Whether something stands.
     package func contains(_ name: Digest) -> Bool {
         var (low, high): (Int, Int) = (0, count)
         while low < high {
