@@ -31,7 +31,6 @@ package struct ArchiveDecoder {
     /// The time of the first entry, which every entry repeats; nil before it.
     private var time: Int?
 
-    /// Expects the start of an archive.
     package init() {}
 
     /// Consumes the next piece of input.

@@ -20,7 +20,6 @@ package struct ArchiveEntry: Hashable, Sendable {
     /// The permission bits.
     package let mode: UInt32
 
-    /// Describes an entry.
     package init(_ path: String, _ kind: Kind, mode: UInt32 = 0o600) {
         self.path = path
         self.kind = kind

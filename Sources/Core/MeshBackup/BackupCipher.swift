@@ -8,7 +8,7 @@ package enum BackupCipher {
     package static let magic = Array("holdfast-encrypted-backup-1\n".utf8)
     /// The length of every message but the last, which is shorter.
     static let messageByteCount = 1 << 16
-    /// A stream key in the format of `SealedBytes`.
+    /// The size of the stream key once `PassphraseBox` has encrypted it.
     static let sealedKeyByteCount = 110
 
     /// Encrypts an archive in pieces of any size.
@@ -17,7 +17,7 @@ package enum BackupCipher {
         private var preamble: [UInt8]
         private var pending: [UInt8] = []
 
-        /// Generates a key and seals it under the passphrase.
+        /// Generates a key and encrypts it under the passphrase.
         package init(passphrase: [UInt8]) throws {
             var key: [UInt8] = []
             defer { Sodium.wipe(&key) }

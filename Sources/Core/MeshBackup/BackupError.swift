@@ -6,14 +6,14 @@ package enum BackupError: Error, Hashable, CustomStringConvertible {
     case notABackup
     /// The input ends early.
     case truncated
-    /// The input was changed, and where that shows.
+    /// The input was modified. The text says which check failed.
     case corrupt(String)
     /// The backup has a format that this program does not know.
     case newerFormat
     /// The key of an encrypted backup cannot be recovered, and why.
     case locked(String)
 
-    /// A predicate for the file's name.
+    /// A message that follows the file's name.
     package var description: String {
         switch self {
         case .notABackup: "is not a Holdfast backup"

@@ -31,7 +31,6 @@ package struct BackupManifest: Codable, Sendable {
     /// Whether the archive holds the tables of a store in PostgreSQL instead of a database file.
     package var hasTables: Bool { format == 2 }
 
-    /// Describes a backup.
     package init(
         mesh: String, meshId: String, server: String, version: String, createdMs: UInt64,
         directory: String, content: Bool, sealed: Bool, hasTables: Bool
