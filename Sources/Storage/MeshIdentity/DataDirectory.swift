@@ -7,16 +7,17 @@ internal import MeshCore
 package import MeshCrypto
 package import MeshTrust
 
-/// The files of one node: its keys, what it trusts, its database, and the lock on them.
+/// The files of one node: its keys, trust documents, database and lock.
+///
+/// Identity files are replaced atomically. A join writes the certificate last, so a directory with
+/// a certificate is complete. Secrets are refused if other users can read them.
 package struct DataDirectory: Sendable {
-    /// Where the files are.
     package let path: String
 
-    /// Where a service manager keeps secrets for the process, so that they need not lie on the disk
-    /// in the clear; nil if it keeps none.
+    /// The directory in which a service manager provides secrets, if any. They then need not be
+    /// stored on disk unencrypted.
     private let credentials: String?
 
-    /// Names a directory; nothing is read.
     package init(_ path: String, credentials: String? = nil) {
         self.path = path
         self.credentials = credentials
@@ -24,15 +25,13 @@ package struct DataDirectory: Sendable {
 
     private func file(_ name: String) -> String { path + "/" + name }
 
-    /// The database's file.
     package var database: String { file("mesh.sqlite") }
     /// The old database that `meshctl migrate` keeps until the operator removes it.
     package var migrationBackup: String { file("mesh-schema4.sqlite") }
-    /// The admin socket.
     package var adminSocket: String { file("admin.sock") }
     var lockFile: String { file("lock") }
 
-    /// A node's identity as its files hold it.
+    /// A node's keys and trust documents.
     package struct Identity: Sendable {
         package let root: RootDocument
         package let certificate: Certificate
@@ -41,7 +40,7 @@ package struct DataDirectory: Sendable {
         package let secrets: MeshSecrets
         package let seeds: [String]
 
-        /// Joins the pieces; the caller has checked that they belong together.
+        /// The caller has checked that the parts belong together.
         package init(
             root: RootDocument, certificate: Certificate, nodeKey: SigningKey,
             linkKey: AgreementKey, secrets: MeshSecrets, seeds: [String]
@@ -58,12 +57,12 @@ package struct DataDirectory: Sendable {
     /// Whether a node has joined here.
     package var isJoined: Bool { FileManager.default.fileExists(atPath: file("certificate")) }
 
-    /// Whether the node that joined here has left its mesh for good.
+    /// Whether the node has permanently left its mesh.
     package var hasLeft: Bool { FileManager.default.fileExists(atPath: file("left")) }
 
-    /// Describes what survives a reboot and no file copy can preserve: the database's inode and,
-    /// because inodes are reused, the change time of the certificate, which only an approval
-    /// rewrites. The key files are absent where the service manager holds them.
+    /// A value that survives a reboot but changes when the directory is copied. It has the
+    /// database's inode and, because inodes are reused, the change time of the certificate, which
+    /// only an approval rewrites. Key files would not do, since a service manager may hold them.
     package func copyDescription() throws -> String {
         var (records, certificate) = (stat(), stat())
         guard stat(database, &records) == 0, stat(file("certificate"), &certificate) == 0 else {
@@ -73,14 +72,14 @@ package struct DataDirectory: Sendable {
         return "\(records.st_ino) \(certificate.st_ctim.tv_sec) \(certificate.st_ctim.tv_nsec)"
     }
 
-    /// Marks that the node has left: no process serves from here again.
+    /// Records that the node has left, so that no server starts from this directory again.
     package func markLeft() throws {
         try Self.write(Array("left\n".utf8), to: file("left"), mode: 0o600)
     }
 
-    /// Makes a node of this directory with a ticket; needs no network.
+    /// Creates a node's keys and certificate from an enrolment ticket, without using the network.
     ///
-    /// - Throws: `DirectoryError.unusable` if a node or its remains are here already.
+    /// - Throws: `DirectoryError.unusable` if the directory already has a certificate or database.
     package func join(_ ticket: TicketFile, isSealed: Bool = false) throws -> Certificate {
         try FileManager.default.createDirectory(
             atPath: path, withIntermediateDirectories: true,
@@ -91,7 +90,7 @@ package struct DataDirectory: Sendable {
                 "a server has already joined in \(path) (\(file(name)) exists); use another data directory"
             )
         }
-        // Keys without a certificate are of a join that was cut off: it goes on with them.
+        // Keys without a certificate remain from an interrupted join, and are reused.
         let nodeSeed = try secretOrNew("node.key")
         let linkSeed = try secretOrNew("link.key")
         let nodeKey = SigningKey(seed: nodeSeed)
@@ -137,7 +136,7 @@ package struct DataDirectory: Sendable {
             secrets: try decoding("mesh.secret") { try secrets(root) }, seeds: seeds)
     }
 
-    /// The root document, with the list of what stands of retired keys where one has come.
+    /// Reads the root document, with its allowlist if that has been received.
     private func root() throws -> RootDocument {
         let root = try RootDocument(decoding: try Self.read(file("root")))
         guard let name = root.honoursFile, FileManager.default.fileExists(atPath: file(name)),
@@ -146,9 +145,9 @@ package struct DataDirectory: Sendable {
         return try root.with(honours)
     }
 
-    /// Keeps a root document that goes on where the present one ends.
+    /// Stores a successor of the current root document.
     ///
-    /// - Returns: false where it does not; then nothing is changed.
+    /// - Returns: false, without changing anything, if it is not a successor.
     package func adopt(_ root: RootDocument) throws -> Bool {
         let old = try self.root()
         guard old.isSucceeded(by: root) else { return false }
@@ -160,7 +159,7 @@ package struct DataDirectory: Sendable {
         return true
     }
 
-    /// The mesh's secret with its changes.
+    /// Reads the initial mesh secret and its rotations.
     private func secrets(_ root: RootDocument) throws -> MeshSecrets {
         var reader = WireReader(try readSecret("mesh.secret"))
         let first = MeshSecret(epoch: try reader.u32(), value: try reader.bytes32())
@@ -187,18 +186,18 @@ package struct DataDirectory: Sendable {
         try Self.write(writer.bytes, to: file("secrets"), mode: 0o600)
     }
 
-    /// Keeps a change of the mesh's secret.
+    /// Stores a rotation of the mesh secret.
     ///
-    /// - Returns: false where it is known, or too old to be of use; then nothing is changed.
+    /// - Returns: false, without changing anything, if it is known, too old or not allowed.
     package func adopt(_ change: SecretDocument, root: RootDocument) throws -> Bool {
         guard let next = try secrets(root).taking(change, root: root) else { return false }
         try write(changes: next.changes.map(\.encoded))
         return true
     }
 
-    /// Keeps this node's certificate with an operator's word for it.
+    /// Replaces this node's certificate with its approved form.
     ///
-    /// - Returns: false where it is not the one that waits; then nothing is changed.
+    /// - Returns: false, without changing anything, unless `approved` completes `own`.
     package func adopt(
         _ approved: Certificate, instead own: Certificate
     ) throws -> Bool {
@@ -229,15 +228,15 @@ package struct DataDirectory: Sendable {
         if let credential = credentials.map({ "\($0)/\(name)" }),
             FileManager.default.fileExists(atPath: credential)
         {
-            // It is root's, and an entry for this user in its access list shows as the group's.
+            // Root owns the file, and the ACL entry for this user shows in the group bits.
             return try Self.readSecret(credential, forbidden: 0o007)
         }
         return try Self.readSecret(file(name))
     }
 
-    /// Reads a file that only its owner may read; any other mode is refused.
+    /// Reads a secret file, and refuses it if anyone but its owner has access.
     ///
-    /// - Parameter isBrought: whether an operator brings it: then root takes one that is another's.
+    /// - Parameter isUserSupplied: lets root read another user's file, which an operator has named.
     package static func readSecret(_ path: String, isBrought: Bool = false) throws -> [UInt8] {
         try readSecret(path, forbidden: 0o077, isBrought: isBrought)
     }
@@ -245,7 +244,7 @@ package struct DataDirectory: Sendable {
     private static func readSecret(
         _ path: String, forbidden: mode_t, isBrought: Bool = false
     ) throws -> [UInt8] {
-        // Looked at and read by one descriptor, so that nobody puts another file in between.
+        // Checking and reading through one descriptor prevents the file from being swapped.
         let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
         guard descriptor >= 0 else {
             throw DirectoryError.unusable("\(path) is missing or cannot be read")
@@ -279,7 +278,7 @@ package struct DataDirectory: Sendable {
         return bytes
     }
 
-    /// Longest file of a key or a ticket, in bytes.
+    /// The maximum size of a key file or a ticket.
     private static let secretBytesMax = 131_072
 
     private static func read(_ path: String) throws -> [UInt8] {
@@ -289,14 +288,13 @@ package struct DataDirectory: Sendable {
         return Array(data)
     }
 
-    /// The folder in which a file lies: "." for a bare name. Foundation's own traps on names of one
-    /// letter.
+    /// The parent directory, or "." for a bare name. Foundation's method traps on one-letter names.
     package static func folder(of path: String) -> String {
         guard let slash = path.lastIndex(of: "/") else { return "." }
         return slash == path.startIndex ? "/" : String(path[..<slash])
     }
 
-    /// Writes a file whole or not at all: to another name, synced, then renamed.
+    /// Writes a file atomically and durably, by syncing a temporary file and renaming it.
     package static func write(_ bytes: [UInt8], to path: String, mode: UInt32) throws {
         try write(bytes, to: path, mode: mode, syncingFolderWith: fsync)
     }
@@ -319,10 +317,10 @@ package struct DataDirectory: Sendable {
             throw DirectoryError.unusable(
                 "\(path) cannot be renamed: \(String(cString: strerror(errno)))")
         }
-        // The name itself is durable once its folder is.
+        // The rename is durable only once the parent directory is synced.
         let parent = DataDirectory.folder(of: path)
         let folder = open(parent, O_RDONLY | O_DIRECTORY)
-        // A drop folder may be written but not opened, so nobody can sync it.
+        // A write-only directory cannot be opened, so it cannot be synced.
         if folder < 0, errno == EACCES { return }
         defer { if folder >= 0 { close(folder) } }
         // EINVAL comes from a file system that does not sync folders.
@@ -332,10 +330,10 @@ package struct DataDirectory: Sendable {
         }
     }
 
-    /// Refuses a directory that others may read or write, and takes from them what they may do with
-    /// its files.
+    /// Throws if other users can read or write the directory, and removes their access to its
+    /// files.
     ///
-    /// Others may pass through it: a web server does, to folders of content.
+    /// They may still traverse it, which a web server needs to reach published content.
     package func keepToOwner() throws {
         var status = stat()
         guard stat(path, &status) == 0 else {
@@ -367,7 +365,7 @@ package struct DataDirectory: Sendable {
         }
     }
 
-    /// Refuses file systems on which an acknowledged write may vanish or locks do not hold.
+    /// Refuses file systems on which an acknowledged write may vanish or locks are unreliable.
     package func checkFileSystem() throws {
         let kind = Self.fileSystem(of: path)
         if ["tmpfs", "ramfs", "nfs", "nfs4", "cifs"].contains(kind) {

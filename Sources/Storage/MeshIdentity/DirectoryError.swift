@@ -7,7 +7,6 @@ package enum DirectoryError: Error, Hashable, CustomStringConvertible {
     /// A file is missing, corrupt, unwritable or readable by others.
     case unusable(String)
 
-    /// The message for an operator.
     package var description: String {
         switch self {
         case .inUse(let pid): "the data directory is in use by process \(pid)"

@@ -6,12 +6,11 @@ package import MeshCore
 internal import MeshCrypto
 package import MeshTrust
 
-/// The file that lets a one-time code unlock a sealed server.
+/// The file that lets a one-time code unlock a server whose records are encrypted at rest.
 package struct KeySlotFile: Sendable {
     private let path: String
     private let node: NodeID
 
-    /// Touches no file yet.
     package init(_ directory: DataDirectory, node: NodeID) {
         path = directory.path + "/key-slot"
         self.node = node

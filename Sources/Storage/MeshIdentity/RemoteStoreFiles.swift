@@ -32,10 +32,8 @@ package struct RemoteStoreFiles: Sendable {
     /// The folder in which the tables of a restored backup wait to be loaded into the database.
     package var restoredTables: String { path + "/restored-tables" }
 
-    /// Whether `restoredTables` exists.
     package var hasRestoredTables: Bool { FileManager.default.fileExists(atPath: restoredTables) }
 
-    /// Removes `restoredTables`.
     package func removeRestoredTables() throws { try removeIfPresent(restoredTables) }
 
     /// The number of the node's store there; nil if the node has never used one.
@@ -57,10 +55,8 @@ package struct RemoteStoreFiles: Sendable {
         for suffix in ["-wal", "-shm", ""] { try removeIfPresent(directory.queryIndex + suffix) }
     }
 
-    /// The path of a signal's file.
     package func file(of signal: Signal) -> String { path + "/" + signal.rawValue }
 
-    /// Whether a signal's file exists.
     package func has(_ signal: Signal) -> Bool {
         FileManager.default.fileExists(atPath: file(of: signal))
     }

@@ -3,13 +3,12 @@
 internal import FoundationEssentials
 package import MeshCore
 
-/// The seeds in a data directory. They are plain files, because an encrypted server needs them to
-/// fetch its key before it can read its records.
+/// The seed addresses in a data directory. They are plain files, because an encrypted server needs
+/// them to fetch its key before it can read its records.
 package struct SeedFiles {
     private let provenPath: String
     private let candidatesPath: String
 
-    /// The files of a data directory.
     package init(_ directory: DataDirectory) {
         provenPath = directory.path + "/seeds"
         candidatesPath = directory.path + "/seeds.next"

@@ -4,25 +4,23 @@ internal import FoundationEssentials
 internal import MeshBasics
 package import MeshCore
 
-/// Whether the records of a data directory are sealed, and who may have their key.
+/// Whether a directory's records are encrypted at rest, and which servers hold the key in escrow.
 extension DataDirectory {
-    /// How records lie in a directory.
     package enum Sealing: Hashable, Sendable {
-        /// As they are.
+        /// The records are not encrypted.
         case none
-        /// They are to be sealed; there are none yet, and no key.
+        /// Encryption was requested, but no key or records exist yet.
         case new
-        /// Under the key of that name.
+        /// The records are encrypted under the key with this ID.
         case under(Digest)
     }
 
-    /// Most addresses of keepers that are remembered; the oldest goes.
+    /// Beyond this many addresses of escrow servers, the oldest is dropped.
     package static let keepersMax = 16
 
     private var sealingFile: String { path + "/sealed" }
     private var keepersFile: String { path + "/keepers" }
 
-    /// How records lie here.
     package func sealing() throws -> Sealing {
         guard let text = try text(of: sealingFile) else { return .none }
         if text == "new" { return .new }
@@ -32,24 +30,22 @@ extension DataDirectory {
         return .under(name)
     }
 
-    /// Notes how records lie here from now on.
     package func write(sealing: Sealing) throws {
         let text: String
         switch sealing {
-        case .none: preconditionFailure("what is sealed stays so")
+        case .none: preconditionFailure("encryption cannot be turned off")
         case .new: text = "new"
         case .under(let name): text = "\(name)"
         }
         try Self.write(Array((text + "\n").utf8), to: sealingFile, mode: 0o600)
     }
 
-    /// Where servers were met that keep the key.
+    /// The last known addresses of the servers that hold the key in escrow.
     package func keepers() -> [Address] {
         let text = (try? text(of: keepersFile)) ?? nil
         return (text ?? "").split(separator: "\n").compactMap { Address(String($0)) }
     }
 
-    /// Remembers where a keeper was met.
     package func note(keeperAt address: Address) throws {
         let others = keepers().filter { $0 != address }
         let all = (others + [address]).suffix(Self.keepersMax)
