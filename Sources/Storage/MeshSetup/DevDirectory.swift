@@ -11,7 +11,6 @@ package struct DevDirectory: Hashable, Sendable {
 
     package let path: String
 
-    /// Names a directory without reading it.
     package init(_ path: String) { self.path = path }
 
     /// The key directory.

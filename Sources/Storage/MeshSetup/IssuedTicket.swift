@@ -4,20 +4,21 @@ package import MeshCore
 internal import MeshCrypto
 package import MeshTrust
 
-/// A ticket that was made, as the key folder has noted it.
+/// An entry in the key directory's log of issued enrolment tickets.
 package struct IssuedTicket {
     package let serial: [UInt8]
     package let created: UInt64
     package let site: String
     package let node: String
 
-    /// The hash of what was signed; a thief of the enrol key can make another of the same serial.
+    /// The hash of the signed ticket. A thief of the enrol key could reuse the serial, but not
+    /// this.
     package let document: Digest?
 
-    /// What people call the ticket: the end of its serial, which is chance.
+    /// A short name for display, taken from the random end of the serial.
     package var name: String { Hex.encode(serial.suffix(6)) }
 
-    /// The line in the folder's note.
+    /// The entry as a line of the log.
     package var line: String {
         "\(Hex.encode(serial)) \(created) \(site) \(node)"
             + (document.map { " \($0)" } ?? "")

@@ -7,7 +7,6 @@ package struct SetupError: Error, CustomStringConvertible {
     /// The cause and, where there is one, the next step.
     package let description: String
 
-    /// Creates an error with a complete message.
     package init(_ description: String) { self.description = description }
 
     /// Creates an error for a failed system call.

@@ -5,7 +5,7 @@ package import MeshCrypto
 internal import MeshReplication
 package import MeshTrust
 
-/// The name, role and seeds of a server that needs a ticket.
+/// The name, role and seeds of a server that needs an enrolment ticket.
 package struct TicketOrder {
     package let site: String
     package let node: String
@@ -16,7 +16,7 @@ package struct TicketOrder {
     /// Limits a central server to a range of sites.
     package var partition: (range: SiteRange, role: PartitionRole)?
 
-    /// Creates an order without validating it; see `fault`.
+    /// Creates an order without validating it; see `problem`.
     package init(
         site: String, node: String, isCentral: Bool = false, groups: [String] = [],
         seeds: [String] = [], needsApproval: Bool = false
