@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// An app's token, without its secret.
+/// An application's access token.
 public struct TokenView: Codable, Sendable {
     /// Its name.
     public var name: String
     /// What it allows: `NAMESPACE:r`, `:a` or `:w`, and `NAMESPACE:w:PREFIX`; `*` for every
     /// namespace.
     public var allow: [String]
-    /// Milliseconds since 1970 from which on it counts no more; nil for never.
+    /// The expiry time in milliseconds since 1970; nil if it never expires.
     public var expiresMs: UInt64?
-    /// The server where it was made, `SITE/SERVER`.
+    /// The server that created it, as `SITE/SERVER`.
     public var madeAt: String?
-    /// The secret, once, when it is made.
+    /// The secret. Only the response that creates the token contains it.
     public var secret: String?
 
-    /// Names a token.
+    /// Creates a view.
     public init(
         name: String, allow: [String], expiresMs: UInt64? = nil, madeAt: String? = nil,
         secret: String? = nil
@@ -29,24 +29,24 @@ public struct TokenView: Codable, Sendable {
 
 /// The tokens of a site.
 public struct TokensView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// By name.
+    /// Sorted by name.
     public var tokens: [TokenView]
 
-    /// Fills in the list.
+    /// Creates a list.
     public init(tokens: [TokenView]) { self.tokens = tokens }
 }
 
-/// A server of the site, as apps reach it.
+/// A server of the site, with the URLs that applications use.
 public struct ServerView: Codable, Sendable {
     /// Its name.
     public var server: String
-    /// `alive`, `suspect` or `away`, as the server that answers sees it.
+    /// `alive`, `suspect` or `away` (unreachable), as the responding server sees it.
     public var state: String
-    /// Where apps reach it; empty where it serves those of its own host alone.
+    /// Its API's URLs; empty if it serves only clients on its own host.
     public var urls: [String]
-    /// Whether it is the one that answers.
+    /// Whether it is the responding server.
     public var here: Bool
 
     /// Describes a server.
@@ -60,14 +60,14 @@ public struct ServerView: Codable, Sendable {
 
 /// The servers of a site.
 public struct ServersView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// The site.
     public var site: String
-    /// The one that answers first, then those that are there.
+    /// The responding server comes first, then the reachable ones.
     public var servers: [ServerView]
 
-    /// Fills in the list.
+    /// Creates a list.
     public init(site: String, servers: [ServerView]) {
         self.site = site
         self.servers = servers

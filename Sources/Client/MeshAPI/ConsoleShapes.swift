@@ -2,7 +2,7 @@
 
 /// The caller's identity and permissions, and the server that responds.
 public struct CallerView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// `admin` on the admin socket, `local` on loopback without a token, or `token`.
     public var kind: String
@@ -52,7 +52,7 @@ public struct HistoryView: Codable, Sendable {
         }
     }
 
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// Oldest first.
     public var samples: [Sample]
@@ -85,7 +85,7 @@ public struct EventsView: Codable, Sendable {
         }
     }
 
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// Newest first.
     public var events: [Event]

@@ -1,43 +1,43 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Every channel that a node knows of.
+/// The content channels that a node knows. A channel is a named series of releases of files.
 public struct ContentView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// By name.
+    /// Sorted by name.
     public var channels: [ChannelView]
-    /// How old the centre's last word is; nil if it was never heard. It speaks each 15 minutes.
+    /// The age of the centre's last heartbeat, sent every 15 minutes; nil if none has arrived.
     public var freshSeconds: Double?
-    /// The answering node's clock as `yyyy-MM-ddTHH:mm`, to compare with activation times.
+    /// The responding node's clock as `yyyy-MM-ddTHH:mm`, to compare with activation times.
     public var localTime: String?
     /// False if the centre may have releases that cannot arrive here now.
     public var centreReachable: Bool?
     /// The sites that are left out because their partition is unavailable; nil if none is.
     public var missing: [MissingRange]?
 
-    /// Fills in the list.
+    /// Creates a list.
     public init(channels: [ChannelView], freshSeconds: Double?) {
         self.channels = channels
         self.freshSeconds = freshSeconds
     }
 }
 
-/// One channel: where the answering node stands, and what it knows of others.
+/// The state of one channel on the responding node and on other servers.
 public struct ChannelView: Codable, Sendable {
     /// The channel.
     public var channel: String
-    /// The answering node.
+    /// The state of the responding node.
     public var own: ServerContentView
-    /// Bytes a second that come now.
+    /// The current download rate.
     public var bytesPerSecond: Double
-    /// When everything will be here at this rate; nil where nothing comes.
+    /// The time until the download completes at this rate; nil if nothing is arriving.
     public var expectedSeconds: Double?
     /// The releases known, oldest first.
     public var releases: [ReleaseView]
-    /// What other servers told last.
+    /// The states that other servers last reported.
     public var servers: [ServerContentView]
 
-    /// Fills in a channel.
+    /// Creates a channel.
     public init(
         channel: String, own: ServerContentView, bytesPerSecond: Double, expectedSeconds: Double?,
         releases: [ReleaseView], servers: [ServerContentView]
@@ -51,25 +51,25 @@ public struct ChannelView: Codable, Sendable {
     }
 }
 
-/// How far one server is with one channel.
+/// One server's progress in one channel.
 public struct ServerContentView: Codable, Sendable {
     /// The server.
     public var node: String
-    /// Where it stands.
+    /// Its site.
     public var site: String
-    /// What it serves, `EPOCH.VERSION`; nil for nothing yet.
+    /// The release that it serves, as `EPOCH.VERSION`; nil if there is none yet.
     public var active: String?
-    /// What it goes for.
+    /// The release that it is moving to.
     public var target: String
     /// `active`, `fetching`, `ready`, `held` or `failed`; `unknown` if it has reported nothing.
     public var phase: StableWord<ServerContentView>
-    /// Bytes of the target that are there.
+    /// The bytes of the target that it has.
     public var bytesHere: UInt64
-    /// All bytes of the target.
+    /// The target's total size.
     public var bytesAll: UInt64
     /// Why it failed or waits.
     public var reason: String?
-    /// How long ago it told this, by its own clock; nil for the answering node.
+    /// The age of this report, by the server's own clock; nil for the responding node.
     public var toldSeconds: Double?
     /// The server's stage in the rollout of its target, from 1; nil if that is not staged.
     public var stage: Int?
@@ -77,12 +77,12 @@ public struct ServerContentView: Codable, Sendable {
     public var state: StableWord<ContentState>?
     /// The newest release that is due and open to the server.
     public var intended: String?
-    /// Whether the server responds, so that this line is current.
+    /// Whether the server responds, so that this entry is current.
     public var reachable: Bool?
     /// The health issue behind the state `behind` or `failed`.
     public var issue: IssueView?
 
-    /// Fills in a line.
+    /// Creates an entry.
     public init(
         node: String, site: String, active: String?, target: String,
         phase: StableWord<ServerContentView>,
@@ -104,34 +104,34 @@ public struct ServerContentView: Codable, Sendable {
 public struct ReleaseView: Codable, Sendable {
     /// `EPOCH.VERSION`.
     public var release: String
-    /// What its publisher says of it.
+    /// The publisher's description.
     public var message: String
     /// Milliseconds since 1970 by the publisher's clock.
     public var createdMs: UInt64
-    /// How many files.
+    /// The number of files.
     public var files: UInt32
-    /// Their bytes.
+    /// Their total size.
     public var bytes: UInt64
-    /// For whom.
+    /// The servers that receive it.
     public var audience: String
-    /// The manifest's name.
+    /// The manifest's ID.
     public var manifest: String
-    /// Whether all files are on the answering node.
+    /// Whether all files are on the responding node.
     public var isHere: Bool
-    /// Whether the answering node's turn in the roll-out has come.
+    /// Whether the rollout has reached the responding node.
     public var isOpen: Bool
-    /// Whether the roll-out was stopped, since a server of an early stage was not well.
+    /// Whether the rollout was halted because a server in an early stage was unhealthy.
     public var isHalted: Bool
-    /// The version whose files these are again; nil for a release of its own.
+    /// The version whose files it restores; nil unless it is a rollback.
     public var rollbackOf: UInt64?
-    /// When sites begin to use it, by their own clocks; nil for at once.
+    /// When sites activate it, in their local time; nil for immediately.
     public var activateAt: String?
     /// The stages of its rollout, in order; nil if every site gets it at once.
     public var stages: [StageView]?
     /// How long a stage must be healthy before the next opens; nil without stages.
     public var holdSeconds: UInt32?
 
-    /// Fills in a release.
+    /// Creates a release.
     public init(
         release: String, message: String, createdMs: UInt64, files: UInt32, bytes: UInt64,
         audience: String, manifest: String, isHere: Bool, isOpen: Bool, isHalted: Bool,
@@ -169,32 +169,32 @@ public struct StageView: Codable, Sendable {
     }
 }
 
-/// What a publisher has to send.
+/// The chunks that a publisher still has to upload.
 public struct PublicationView: Codable, Sendable {
-    /// Ranges of places in the manifest's list of different chunks: first, and one past the last.
+    /// Half-open ranges of indexes into the manifest's list of distinct chunks.
     public var missing: [[Int]]
 
-    /// Fills in the ranges.
+    /// Creates a response.
     public init(missing: [[Int]]) { self.missing = missing }
 }
 
-/// The release that came of a publication or a roll-back.
+/// The release that a publication or a rollback created.
 public struct PublishedView: Codable, Sendable {
     /// `EPOCH.VERSION`.
     public var release: String
 
-    /// Names a release.
+    /// Creates a response.
     public init(release: String) { self.release = release }
 }
 
-/// What a check of everything that is served has found.
+/// The result of verifying the content that a server serves.
 public struct VerifyView: Codable, Sendable {
-    /// Chunks that were read.
+    /// The number of chunks read.
     public var chunks: Int
-    /// Those that had changed on disk; they are fetched anew.
+    /// The number of corrupt chunks, which are fetched again.
     public var damaged: Int
 
-    /// Fills in the counts.
+    /// Creates a response.
     public init(chunks: Int, damaged: Int) {
         self.chunks = chunks
         self.damaged = damaged

@@ -1,24 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// An address and what came of dialling it.
+/// A peer address and the results of dialling it.
 public struct AddressView: Codable, Sendable {
     /// `host:port`.
     public var address: String
-    /// `seed`, `beacon`, `remembered` or `told`.
+    /// How it was discovered: `seed`, `beacon`, `remembered` or `told` (advertised by a peer).
     public var rung: StableWord<AddressView>
-    /// Who was last met there.
+    /// The node that last responded there.
     public var node: String?
     /// How often it was dialled.
     public var dials: Int
     /// Dials that failed in a row.
     public var failures: Int
-    /// Why the last one failed, as a stable word: `unreachable`, `dns_failed`, `web_server`,
-    /// `own_address`, `wrong_mesh`, `no_common_version` or `certificate_refused`.
+    /// Why the last dial failed: `unreachable`, `dns_failed`, `web_server`, `own_address`,
+    /// `wrong_mesh`, `no_common_version` or `certificate_refused`.
     public var code: StableWord<WhyView>?
-    /// Why the last one failed, for a person.
+    /// The same failure as a message.
     public var error: String?
 
-    /// Fills in a line.
+    /// Creates an entry.
     public init(
         address: String, rung: StableWord<AddressView>, node: String?, dials: Int, failures: Int,
         code: StableWord<WhyView>?,
@@ -34,27 +34,27 @@ public struct AddressView: Codable, Sendable {
     }
 }
 
-/// The first cause that keeps a node or a scope from being in step.
+/// The first reason why a node or a scope is not in sync.
 public struct WhyView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// What was asked about.
+    /// The node, scope or address that was diagnosed.
     public var subject: String
     /// The cause.
     public var code: StableWord<WhyView>
-    /// What that is here.
+    /// The details, in English.
     public var detail: String
-    /// What to do next; nil where nothing needs to be done.
+    /// The suggested remedy; nil if none is needed.
     public var next: String?
     /// The addresses that were tried.
     public var addresses: [AddressView] = []
     /// The cause as structured data; nil from a server that predates it.
     public var issue: IssueView?
 
-    /// Whether nothing is in the way.
+    /// Whether no problem was found.
     public var isFine: Bool { code == .inStep || code == .relayed }
 
-    /// Names a cause.
+    /// Creates a diagnosis.
     public init(_ subject: String, _ code: StableWord<WhyView>, detail: String, next: String? = nil)
     {
         self.subject = subject
@@ -66,34 +66,34 @@ public struct WhyView: Codable, Sendable {
 
 /// The last lines of a server's log.
 public struct LogLinesView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// The server.
     public var node: String
     /// The oldest first.
     public var lines: [String]
 
-    /// Fills in the lines.
+    /// Creates the lines.
     public init(node: String, lines: [String]) {
         self.node = node
         self.lines = lines
     }
 }
 
-/// A node has left the mesh.
+/// The response to a request to leave the mesh.
 public struct LeaveView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// A peer that holds everything it held; nil where it was forced to leave.
+    /// A peer that has all of the node's data; nil if the departure was forced.
     public var heir: String?
 
-    /// Fills in the answer.
+    /// Creates a response.
     public init(heir: String?) { self.heir = heir }
 }
 
-/// What discovery sent, heard and dialled.
+/// The state of peer discovery: multicast beacons, dialled addresses and rejected hosts.
 public struct DiscoveryView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// This node's name.
     public var node: String
@@ -101,16 +101,16 @@ public struct DiscoveryView: Codable, Sendable {
     public var isEnabled: Bool
     /// Interfaces on which beacons are sent.
     public var interfaces: [InterfaceView]
-    /// Addresses of every rung.
+    /// The addresses from all discovery sources.
     public var addresses: [AddressView]
-    /// Hosts that were turned away, or whose beacons could not be used.
+    /// Hosts that were rejected, or whose beacons could not be used.
     public var strangers: [StrangerView]
     /// What is wrong, each with its cause.
     public var causes: [String]
     /// The same as structured data; nil from a server that predates it.
     public var issues: [IssueView]?
 
-    /// One interface.
+    /// The beacon statistics of one network interface.
     public struct InterfaceView: Codable, Sendable {
         /// Its name.
         public var name: String
@@ -120,16 +120,16 @@ public struct DiscoveryView: Codable, Sendable {
         public var sent: UInt64
         /// Beacons that could not be sent.
         public var lost: UInt64
-        /// Why the last beacon could not; absent once one was sent again.
+        /// Why the last beacon could not be sent; nil after a success.
         public var error: String?
         /// This node's own beacons that came back.
         public var own: UInt64
-        /// Beacons of other nodes.
+        /// Beacons received from other nodes.
         public var heard: UInt64
         /// Seconds since the last of those.
         public var heardSeconds: Double?
 
-        /// Fills in a line.
+        /// Creates an entry.
         public init(
             name: String, address: String, sent: UInt64, lost: UInt64, error: String?,
             own: UInt64, heard: UInt64, heardSeconds: Double?
@@ -145,18 +145,18 @@ public struct DiscoveryView: Codable, Sendable {
         }
     }
 
-    /// Somebody who came to nothing.
+    /// A host whose connections or beacons were rejected.
     public struct StrangerView: Codable, Sendable {
-        /// Where it is.
+        /// Its address.
         public var host: String
-        /// A stable word for the cause.
+        /// A stable code for the cause.
         public var code: String
-        /// What happened.
+        /// The cause, in English.
         public var reason: String
-        /// How often.
+        /// The number of rejections.
         public var count: UInt64
 
-        /// Fills in a line.
+        /// Creates an entry.
         public init(host: String, code: String, reason: String, count: UInt64) {
             self.host = host
             self.code = code
@@ -165,7 +165,7 @@ public struct DiscoveryView: Codable, Sendable {
         }
     }
 
-    /// Fills in the whole.
+    /// Creates a response.
     public init(
         node: String, isEnabled: Bool, interfaces: [InterfaceView], addresses: [AddressView],
         strangers: [StrangerView], causes: [String]

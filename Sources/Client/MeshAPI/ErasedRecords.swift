@@ -3,7 +3,7 @@
 /// Describes the records that an erasure covers. No server keeps their keys, so it has hashes.
 ///
 /// A record is covered if its key matches a target, and it was written up to `beforeMs` or lies at
-/// or before one of the places.
+/// or before one of the log positions in `places`.
 public struct ErasedRecords: Codable, Sendable {
     /// One key, or all keys with a prefix.
     public struct Target: Codable, Sendable {
@@ -16,13 +16,13 @@ public struct ErasedRecords: Codable, Sendable {
         package init(hash: String, prefix: Int?) { (self.hash, self.prefix) = (hash, prefix) }
     }
 
-    /// A record, named as in a `FeedEvent`.
+    /// A position in a writer's log, in the same form as in a `FeedEvent`.
     public struct Place: Codable, Sendable {
         /// The server that wrote it.
         public var author: String
         /// That server's writer generation.
         public var life: String
-        /// Its number in their log.
+        /// The sequence number in that log.
         public var sequence: UInt64
 
         package init(author: String, life: String, sequence: UInt64) {

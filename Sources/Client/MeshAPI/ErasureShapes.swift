@@ -6,7 +6,7 @@ public struct ErasureSelection: Codable, Sendable {
     public var namespace: String
     /// Limits a per-site namespace to this site, whether or not it has a match.
     public var site: String?
-    /// Whole keys.
+    /// Creates a selection.
     public var keys: [String]?
     /// The prefix of the keys.
     public var prefix: String?
@@ -28,7 +28,7 @@ public struct ErasurePreview: Codable, Sendable {
         /// The sequence number.
         public var sequence: UInt64
 
-        /// Creates a place.
+        /// Creates a position.
         public init(node: String, life: String, sequence: UInt64) {
             (self.node, self.life, self.sequence) = (node, life, sequence)
         }
@@ -56,7 +56,7 @@ public struct ErasurePreview: Codable, Sendable {
     /// By how many milliseconds the erasure's time may precede `timeMs`.
     public static let clockSkewMsMax: UInt64 = 60_000
 
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// The server's time when the search ended, in milliseconds since 1970.
     public var timeMs: UInt64
@@ -71,7 +71,7 @@ public struct ErasurePreview: Codable, Sendable {
     }
 }
 
-/// One erasure, and how far its holders have come.
+/// One erasure, and its progress on the servers and sinks that hold the data.
 public struct ErasureView: Codable, Sendable {
     /// A server that holds or held the scope.
     public struct Server: Codable, Sendable {
@@ -98,7 +98,7 @@ public struct ErasureView: Codable, Sendable {
         public init(name: String, state: String) { (self.name, self.state) = (name, state) }
     }
 
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// The erasure's ID.
     public var id: String
@@ -132,7 +132,7 @@ public struct ErasureView: Codable, Sendable {
 
 /// The erasures that a server knows.
 public struct ErasuresView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// At most 1,000: the incomplete ones first, then the newest first.
     public var erasures: [ErasureView]

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What can be wrong with a request: the one table of it.
+/// The error codes of the HTTP API. `entry` describes each.
 ///
-/// `code` of a `Problem` is for programs and never changes; its `detail` is for people, and may.
+/// A `Problem`'s `code` is stable, so programs can rely on it. Its `detail` may change.
 public enum ErrorCode: String, CaseIterable, Sendable {
     case badRequest = "bad_request"
     case badHost = "bad_host"
@@ -106,37 +106,37 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case storage
     case diskFull = "disk_full"
 
-    /// What of the request has come about all the same.
+    /// The effect that a failed request may have had.
     public enum Remains: Sendable {
-        /// The state is as it was.
+        /// Nothing has changed.
         case nothing
-        /// A write may be durable, or not.
+        /// The write may or may not have been stored.
         case unknown
     }
 
-    /// Whether to ask again.
+    /// Whether and when to retry.
     public enum Again: Sendable {
-        /// Not as it is: something in it has to change.
+        /// Only with a changed request.
         case changed
-        /// The same request, after a pause, a write under the same `Idempotency-Key`.
+        /// Unchanged, after a pause. A write must keep its `Idempotency-Key`.
         case same
-        /// Later: what is missing may still come.
+        /// Later, because what is missing may still arrive.
         case later
-        /// Once an operator has done something.
+        /// After an operator has intervened.
         case operators
     }
 
-    /// What one line of the table says.
+    /// The description of an error code.
     public struct Entry: Sendable {
-        /// The status of HTTP.
+        /// The HTTP status.
         public let status: Int
-        /// What is wrong, in general.
+        /// A short summary of the error.
         public let title: String
-        /// What is wrong, in a sentence.
+        /// An explanation of the error.
         public let meaning: String
-        /// What of the request has come about.
+        /// The effect that the request may have had.
         public let remains: Remains
-        /// Whether to ask again.
+        /// Whether and when to retry.
         public let again: Again
 
         init(
@@ -148,10 +148,10 @@ public enum ErrorCode: String, CaseIterable, Sendable {
         }
     }
 
-    /// What the code says.
+    /// The code's status, meaning and retry advice.
     public var entry: Entry {
         guard let entry = ErrorCatalog.entries[self] else {
-            preconditionFailure("\(rawValue) has no line in the table")
+            preconditionFailure("\(rawValue) is missing from ErrorCatalog")
         }
         return entry
     }

@@ -209,7 +209,7 @@ public struct FeedEvent: Codable, Sendable {
 
 /// The response to `POST /v1/changes/backlog`: what a consumer has not read yet.
 public struct FeedBacklog: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// An upper bound: it includes superseded records and keys outside the prefix.
     public var events: UInt64

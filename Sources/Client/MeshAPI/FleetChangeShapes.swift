@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The response of `GET /v1/fleet-changes`.
+/// The response of `GET /v1/fleet-changes`: operators' signed changes to groups and seed addresses.
 package struct FleetChangesView: Codable, Sendable {
     /// How far a server has applied the latest changes. Later releases may add values.
     package struct Status: RawRepresentable, Codable, Hashable, Sendable {
@@ -44,7 +44,7 @@ package struct FleetChangesView: Codable, Sendable {
         }
     }
 
-    /// `meshAPIVersion`.
+    /// The API version.
     package var v = meshAPIVersion
     /// Every signed change in hexadecimal, oldest first.
     package var changes: [String]
@@ -60,7 +60,7 @@ package struct FleetChangesView: Codable, Sendable {
 
 /// The response of `POST /v1/fleet-changes`.
 package struct FleetChangeStoredView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     package var v = meshAPIVersion
     /// Whether the server did not have the change yet.
     package var isNew: Bool

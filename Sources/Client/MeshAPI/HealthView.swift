@@ -24,11 +24,11 @@ public struct HealthView: Codable, Sendable, Equatable {
 }
 
 extension StableWord<HealthView> {
-    /// Recent evidence shows that all is as it should be.
+    /// Recent evidence shows no problem.
     public static let ok = Self(rawValue: "ok")
     /// The evidence is old or missing.
     public static let unknown = Self(rawValue: "unknown")
-    /// Something is not as it should be.
+    /// There is at least one problem.
     public static let issues = Self(rawValue: "issues")
 }
 

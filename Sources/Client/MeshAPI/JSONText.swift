@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Strings of JSON, as bytes (RFC 8259, §7).
+/// Encodes JSON strings (RFC 8259, §7).
 public enum JSONText {
     private static let digits = Array("0123456789abcdef".utf8)
 
-    /// Appends a text in UTF-8 as a string, with its quotes.
+    /// Appends UTF-8 text as a quoted and escaped JSON string.
     public static func append(_ text: [UInt8], to json: inout [UInt8]) {
         text.withUnsafeBufferPointer { append($0, to: &json) }
     }

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Writes JSON straight into bytes, for the answers that are given thousands of times a second.
+/// Writes JSON directly into bytes, for responses that are sent thousands of times a second.
 ///
-/// What it writes is what `MeshJSON.encode` writes of the same value: members in the order of their
-/// names, snake case, slashes as they are.
+/// The output must equal that of `MeshJSON.encode`: members are sorted by name and in snake case,
+/// and slashes are not escaped.
 public struct JSONWriter: Sendable {
     /// What was written so far, in UTF-8.
     public private(set) var bytes: [UInt8] = []
     private var isFirst = true
 
-    /// Nothing was written yet.
+    /// Creates an empty writer.
     public init() { bytes.reserveCapacity(224) }
 
     /// Ends a line of NDJSON.
@@ -77,7 +77,7 @@ public struct JSONWriter: Sendable {
 
     mutating func member(_ name: StaticString, _ value: Double?) {
         guard let value else { return }
-        // JSON has no other numbers.
+        // JSON cannot represent infinity or NaN.
         guard value.isFinite else { return }
         begin(name)
         let text = value.description

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a locked server says about itself.
+/// The status of a locked server, which is waiting for the key to its encrypted records.
 public struct LockView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v: Int = meshAPIVersion
     /// The server's name.
     public var node: String
@@ -22,7 +22,7 @@ public struct LockView: Codable, Sendable {
     }
 }
 
-/// A one-time code, as a keeper issues it and as a locked server takes it.
+/// A one-time code, which a key escrow server issues and a locked server accepts.
 package struct UnlockCodeBody: Codable, Sendable {
     package let code: String
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The response of `/v1/partitions`.
+/// The response of `/v1/partitions`: the shards of the centre, each serving a hash range of sites.
 public struct PartitionsView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// The central site whose records and tokens all partitions share.
     public var centre: String

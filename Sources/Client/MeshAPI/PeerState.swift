@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Whether a node is there, as the one that answers sees it.
+/// A node's membership state, as the responding server sees it.
 public enum PeerState: String, CaseIterable, Codable, Sendable {
-    /// It is the one that answers.
+    /// It is the responding server.
     case own = "self"
-    /// It is heard, here or by somebody who would know.
+    /// It is reachable, directly or according to another server.
     case alive
-    /// It has just stopped answering.
+    /// It has recently stopped responding.
     case suspect
-    /// It does not answer, and is tried for ever.
+    /// It is unreachable. Attempts to reconnect continue indefinitely.
     case away
-    /// It has left the mesh, or another box has its name.
+    /// It has left the mesh, or another host has taken over its name.
     case left
-    /// An operator has taken it out of the mesh.
+    /// An operator has revoked it.
     case revoked
 
     /// Whether it still belongs to the mesh.

@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// By which fields the records of a namespace are found.
+/// The definition of a namespace's query index.
 public struct IndexView: Codable, Sendable {
     /// The namespace.
     public var namespace: String
-    /// `price:number`, `variants[].colour`.
+    /// The indexed fields, such as `price:number` or `variants[].colour`.
     public var fields: [String]
-    /// The fields whose text is searched.
+    /// The fields that are indexed for full-text search.
     public var text: [String]
-    /// How that is cut: `words` or `trigrams`.
+    /// How that text is tokenised: `words` or `trigrams`.
     public var parts: String
-    /// The language whose order text has, as a BCP 47 tag; nil for the default order.
+    /// The collation, as a BCP 47 language tag; nil for the default order.
     public var locale: String?
     /// Problems with the stored values. Only the response for a single index has them.
     public var warnings: [QueryWarning]?
 
-    /// Fills in a line.
+    /// Creates an entry.
     public init(namespace: String, fields: [String], text: [String], parts: String) {
         self.namespace = namespace
         self.fields = fields
@@ -26,25 +26,25 @@ public struct IndexView: Codable, Sendable {
 
 /// The definitions of all indexes.
 public struct IndexesView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// By namespace.
+    /// Sorted by namespace.
     public var indexes: [IndexView]
 
-    /// Fills in the list.
+    /// Creates a list.
     public init(indexes: [IndexView]) { self.indexes = indexes }
 }
 
-/// A statement that an operator has written for others.
+/// A saved SQL statement, which an operator defines and clients run by name.
 public struct StatementView: Codable, Sendable {
     /// Its name.
     public var name: String
     /// One `SELECT`.
     public var sql: String
-    /// What fills the places marked `?`, in their order.
+    /// The names of the `?` placeholders, in order.
     public var parameters: [String]
 
-    /// Fills in a line.
+    /// Creates an entry.
     public init(name: String, sql: String, parameters: [String]) {
         self.name = name
         self.sql = sql
@@ -52,13 +52,13 @@ public struct StatementView: Codable, Sendable {
     }
 }
 
-/// The statements that whoever asks may run.
+/// The saved statements that the caller may run.
 public struct StatementsView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// By name.
+    /// Sorted by name.
     public var statements: [StatementView]
 
-    /// Fills in the list.
+    /// Creates a list.
     public init(statements: [StatementView]) { self.statements = statements }
 }

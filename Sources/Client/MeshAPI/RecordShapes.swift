@@ -16,22 +16,22 @@ public struct NamespaceView: Codable, Sendable {
     public var writers: String
     /// `register`, `log`, `counter` or `fields`.
     public var merge: String
-    /// How durable a write is to be where its app does not say: `local`, `site:K` or `central`.
+    /// The default durability of writes: `local`, `site:K` or `central`.
     public var ack: String?
-    /// The first digits of the policy's name in commits.
+    /// A prefix of the ID by which commits refer to the policy.
     public var id: String?
-    /// Whether it is the one for new writes; another may have been made on the other side of a cut.
+    /// Whether new writes use it. A network partition can leave a namespace with several policies.
     public var current: Bool?
-    /// What an operator has signed, hexadecimal; layout: the article `PolicyFormat`.
+    /// The signed policy in hexadecimal. The format is in the article `PolicyFormat`.
     public var document: String?
-    /// How long log entries and tombstones are kept, such as `400d`; absent for ever.
+    /// How long log entries and tombstones are kept, such as `400d`; nil for no limit.
     public var retain: String?
     /// Whether the namespace was dropped; absent if not.
     public var dropped: Bool?
     /// At a central server: what holds up the removal of records.
     public var obstacle: String?
 
-    /// Names a policy.
+    /// Creates a view.
     public init(
         name: String, audience: String, writers: String, merge: String, ack: String? = nil,
         id: String? = nil, current: Bool? = nil, document: String? = nil
@@ -49,12 +49,12 @@ public struct NamespaceView: Codable, Sendable {
 
 /// The policies known to a node.
 public struct NamespacesView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// By name.
+    /// Sorted by name.
     public var namespaces: [NamespaceView]
 
-    /// Fills in the list.
+    /// Creates a list.
     public init(namespaces: [NamespaceView]) { self.namespaces = namespaces }
 }
 
@@ -68,9 +68,9 @@ public struct RecordView: Codable, Sendable {
     public var key: String
     /// The media type.
     public var contentType: String
-    /// The body, where it is text.
+    /// The body, if it is UTF-8.
     public var text: String?
-    /// The body, where it is not.
+    /// The body, if it is not UTF-8.
     public var base64: String?
     /// The key's state, for `If-Match`.
     public var etag: String
@@ -78,15 +78,15 @@ public struct RecordView: Codable, Sendable {
     public var deleted: Bool
     /// The writer's node, hexadecimal.
     public var author: String
-    /// The version's place in the writer's log.
+    /// The version's sequence number in the writer's log.
     public var sequence: UInt64
     /// Milliseconds since 1970 by the writer's clock.
     public var writtenMs: UInt64
-    /// Other live versions of the key.
+    /// The number of concurrent versions beside this one.
     public var siblings: Int
-    /// True for an entry of a log under whose key another entry stands.
+    /// True for a log entry that shares its key with another entry.
     public var twin: Bool?
-    /// Of which field it is, where others of that field live beside it.
+    /// The field that this version sets, if that field has concurrent versions.
     public var field: String?
     /// The position in this node's change feed, for `since`.
     public var cursor: String?
@@ -115,7 +115,7 @@ public struct RecordView: Codable, Sendable {
             expires
     }
 
-    /// Fills in a version.
+    /// Creates a version.
     public init(
         scope: String, key: String, contentType: String, body: [UInt8], etag: String,
         deleted: Bool, author: String, sequence: UInt64, writtenMs: UInt64, siblings: Int,
@@ -149,14 +149,14 @@ public struct RecordView: Codable, Sendable {
 
 /// A line of the change feed.
 public enum FeedLine: Decodable, Sendable {
-    /// Something changed.
+    /// A record has changed.
     case change(RecordView)
-    /// All changes so far were told; from here to go on, at this server or another of its site.
+    /// All changes so far were sent. The cursor resumes the feed on any server of the site.
     case checkpoint(String)
 
     private enum Keys: String, CodingKey { case checkpoint }
 
-    /// Decodes either.
+    /// Decodes a change or a checkpoint.
     public init(from decoder: any Decoder) throws {
         let members = try decoder.container(keyedBy: Keys.self)
         if let cursor = try members.decodeIfPresent(String.self, forKey: .checkpoint) {
@@ -169,16 +169,16 @@ public enum FeedLine: Decodable, Sendable {
 
 /// A page of records, in key order.
 public struct RecordsView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// The records.
     public var records: [RecordView]
     /// The key to give as `after` for the next page; nil at the end.
     public var next: String?
-    /// From where to follow the namespace: of several pages that of the first leaves nothing out.
+    /// A change feed cursor. To miss no change, follow the feed from that of the first page.
     public var cursor: String?
 
-    /// Fills in a page.
+    /// Creates a page.
     public init(records: [RecordView], next: String?, cursor: String? = nil) {
         self.records = records
         self.next = next
@@ -186,18 +186,18 @@ public struct RecordsView: Codable, Sendable {
     }
 }
 
-/// A key whose values contradict each other: their writers had not seen each other's.
+/// A key with conflicting values from concurrent writes.
 public struct ConflictView: Codable, Sendable {
     /// The scope.
     public var scope: String
     /// The key.
     public var key: String
-    /// The key's state: a write with it as `If-Match` settles the conflict that was seen.
+    /// The key's version. A write with it as `If-Match` resolves exactly this conflict.
     public var etag: String
-    /// All values, the one that is shown first.
+    /// All values, starting with the one that reads return.
     public var versions: [RecordView]
 
-    /// Fills in a conflict.
+    /// Creates a conflict.
     public init(scope: String, key: String, etag: String, versions: [RecordView]) {
         self.scope = scope
         self.key = key
@@ -206,18 +206,18 @@ public struct ConflictView: Codable, Sendable {
     }
 }
 
-/// Some conflicts, by scope and key.
+/// A page of conflicts, sorted by scope and key.
 public struct ConflictsView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// The conflicts; there may be more, also where it is empty.
+    /// The conflicts. Even an empty page may be followed by more.
     public var conflicts: [ConflictView]
     /// The ranges of sites that are left out; nil if there are none.
     public var missing: [MissingRange]?
-    /// What to give as `after` to look further; nil once all was looked at.
+    /// The parameter `after` for the next page; nil on the last.
     public var next: String?
 
-    /// Fills in the list.
+    /// Creates a list.
     public init(conflicts: [ConflictView]) { self.conflicts = conflicts }
 }
 
@@ -225,30 +225,30 @@ public struct ConflictsView: Codable, Sendable {
 public struct BatchWrite: Codable, Sendable {
     /// `put`, `delete`, `increment` or `patch`.
     public var op: String
-    /// The namespace, where it is another than that of the batch.
+    /// The namespace, if it differs from the batch's.
     public var namespace: String?
     /// The key.
     public var key: String
-    /// The media type; where none is given, that of how the value is: JSON, text or bytes.
+    /// The media type. The default follows from the value's form: JSON, text or bytes.
     public var contentType: String?
     /// The body as text.
     public var text: String?
     /// The body as base64.
     public var base64: String?
-    /// By how much a counter grows.
+    /// The amount to add to a counter.
     public var by: Int64?
-    /// 0 where it is not to fall below that.
+    /// Set it to 0 to refuse a decrement that would make the counter negative.
     public var floor: Int64?
-    /// The state of the key that the writer has seen.
+    /// The ETag that the key must have.
     public var ifMatch: String?
-    /// Refuses to replace anything.
+    /// Whether the key must have no value.
     public var ifAbsent: Bool?
     /// How long after a put or patch the key expires, such as `90s`.
     public var ttl: String?
     /// The series from which a put to a log takes its receipt number.
     public var series: String?
 
-    /// Names a write.
+    /// Creates a write.
     public init(
         op: String, namespace: String? = nil, key: String, contentType: String? = nil,
         text: String? = nil, base64: String? = nil, by: Int64? = nil, floor: Int64? = nil,
@@ -267,16 +267,16 @@ public struct BatchWrite: Codable, Sendable {
     }
 }
 
-/// Several writes of one site that stand or fall together.
+/// Several writes to one site that are applied atomically.
 public struct BatchRequest: Codable, Sendable {
     /// The namespace of the writes that name none.
     public var namespace: String?
-    /// The site, where it is not the node's own.
+    /// The site, if it is not the node's own.
     public var site: String?
     /// The writes.
     public var writes: [BatchWrite]
 
-    /// Names a batch.
+    /// Creates a batch.
     public init(namespace: String? = nil, site: String? = nil, writes: [BatchWrite]) {
         self.namespace = namespace
         self.site = site
@@ -284,30 +284,30 @@ public struct BatchRequest: Codable, Sendable {
     }
 }
 
-/// What became of writes.
+/// The result of a write or a batch.
 public struct WriteView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// The states of the keys, in the order of the writes.
+    /// The keys' new ETags, in the order of the writes.
     public var etags: [String]
-    /// The versions' places in this node's log.
+    /// The writes' sequence numbers in this node's log.
     public var sequences: [UInt64]
     /// The values of counters that were written, as this server knew them; null for other writes.
     public var values: [Int64?]?
     /// The receipt number of each write that named a series; null for other writes.
     public var numbers: [ReceiptNumber?]?
-    /// What was asked for: `local`, `site:K` or `central`.
+    /// The requested durability: `local`, `site:K` or `central`.
     public var ack: String
-    /// Whether the writes are as durable as that.
+    /// Whether that durability has been reached.
     public var reached: Bool
-    /// The servers that hold them on their disks, `SITE/SERVER`, the one that answers first.
+    /// The servers that have the data on disk, as `SITE/SERVER`, the responding one first.
     public var durableOn: [String]
-    /// Where to ask later; nil where that is reached.
+    /// The URL to poll for durability; nil if it has been reached.
     public var ask: String?
     /// A probable mistake in the request, such as an unknown site.
     public var warning: String?
 
-    /// Fills in the answer.
+    /// Creates a response.
     public init(
         etags: [String], sequences: [UInt64], values: [Int64?]? = nil, ack: String,
         reached: Bool, durableOn: [String], ask: String? = nil
@@ -324,16 +324,16 @@ public struct WriteView: Codable, Sendable {
 
 /// How durable an earlier write is now.
 public struct AcknowledgementView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// What was asked for: `local`, `site:K` or `central`.
+    /// The requested durability: `local`, `site:K` or `central`.
     public var ack: String
-    /// Whether the write is as durable as that.
+    /// Whether that durability has been reached.
     public var reached: Bool
-    /// The servers that hold it on their disks, `SITE/SERVER`, the one that answers first.
+    /// The servers that have the data on disk, as `SITE/SERVER`, the responding one first.
     public var durableOn: [String]
 
-    /// Fills in the answer.
+    /// Creates a response.
     public init(ack: String, reached: Bool, durableOn: [String]) {
         self.ack = ack
         self.reached = reached

@@ -18,13 +18,14 @@ public struct CounterRightsView: Codable, Hashable, Sendable {
 
     /// The counter's value.
     public let value: Int64
-    /// The richest comes first.
+    /// Sorted by rights, largest first.
     public let holders: [Holder]
 
     package init(value: Int64, holders: [Holder]) { (self.value, self.holders) = (value, holders) }
 }
 
-/// The servers of a site, and the counter rights that nobody can use.
+/// The servers of a site, and their stranded rights (shares of bounded counters that nobody can
+/// use).
 public struct SiteRightsView: Codable, Hashable, Sendable {
     /// A member of the site.
     public struct Server: Codable, Hashable, Sendable {

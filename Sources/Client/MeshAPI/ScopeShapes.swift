@@ -16,7 +16,7 @@ public struct ScopesView: Codable, Sendable {
         }
     }
 
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v: Int = meshAPIVersion
     /// The scopes, by name.
     public var scopes: [Entry]

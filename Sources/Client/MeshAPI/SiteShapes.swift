@@ -1,46 +1,47 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Every site of the mesh, those with trouble first.
+/// Every site of the mesh, those with health issues first.
 public struct SitesView: Codable, Sendable, SpelledAsSent {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// The node that says so.
+    /// The responding node.
     public var node: String
     /// The sites.
     public var sites: [SiteView]
     /// The sites that are left out because their partition is unavailable; nil if none is.
     public var missing: [MissingRange]?
 
-    /// Fills in the list.
+    /// Creates a list.
     public init(node: String, sites: [SiteView]) {
         self.node = node
         self.sites = sites
     }
 }
 
-/// How one site is.
+/// The health of one site.
 public struct SiteView: Codable, Sendable {
     /// Its name.
     public var site: String
-    /// `dark`, `partly`, `troubled`, `behind`, `unknown` or `well`: the worst that is so.
+    /// The worst state that applies: `dark` (offline), `partly` (some servers offline), `troubled`
+    /// (has health issues), `behind`, `unknown` or `well`.
     public var state: StableWord<SiteView>
-    /// Seconds since it is dark, or partly.
+    /// How long it has been fully or partly offline.
     public var stateSeconds: Double?
     /// How many servers it has.
     public var servers: Int
-    /// How many of them are there.
+    /// How many of them are reachable.
     public var alive: Int
-    /// Records that one of its servers lacks, at most; nil where one has not said.
+    /// The most records that any of its servers lacks; nil if one has not reported.
     public var behind: UInt64?
-    /// How many seconds ago that was so.
+    /// The age of the measurement `behind`.
     public var behindSeconds: Double?
     /// Its records that, by its last reports, the centre has not confirmed; nil if not known.
     public var unsent: UInt64?
     /// Seconds that the oldest of them has waited; nil if there is none.
     public var unsentSeconds: Double?
-    /// The programs' versions, each once.
+    /// The distinct software versions of its servers.
     public var versions: [String]
-    /// What is wrong, server by server; that all of a dark site are silent is said of the first.
+    /// The health issues by server. An offline site's outage is listed only for its first server.
     public var trouble: [Trouble]
 
     enum CodingKeys: String, CodingKey {
@@ -50,19 +51,18 @@ public struct SiteView: Codable, Sendable {
         case behindSeconds = "behind_seconds"
     }
 
-    /// What is wrong with a server.
+    /// A health issue of one server.
     public struct Trouble: Codable, Sendable {
         /// The server.
         public var node: String
-        /// A stable word: `away`, `suspect`, `behind`, `silent`, or one of the article
-        /// `ServerReports`.
+        /// `away` (unreachable), `suspect`, `behind`, `silent`, or a code from `ServerReports`.
         public var code: String
-        /// What that is here.
+        /// The details, in English.
         public var detail: String
         /// The same as structured data; nil from a server that predates it.
         public var issue: IssueView?
 
-        /// Fills in a line.
+        /// Creates an entry.
         public init(node: String, code: String, detail: String) {
             self.node = node
             self.code = code
@@ -70,7 +70,7 @@ public struct SiteView: Codable, Sendable {
         }
     }
 
-    /// Fills in a site.
+    /// Creates a site.
     public init(
         site: String, state: StableWord<SiteView>, stateSeconds: Double?, servers: Int, alive: Int,
         behind: UInt64?, behindSeconds: Double?, versions: [String], trouble: [Trouble]

@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A server that was taken out of the mesh.
+/// The revocation of a server.
 public struct RevocationView: Codable, Sendable {
-    /// Its name; its identity's beginning where its certificate was never seen here.
+    /// Its name, or a prefix of its node ID if its certificate is unknown here.
     public var node: String
-    /// Its identity, hexadecimal.
+    /// Its node ID, in hexadecimal.
     public var id: String
-    /// Its site; nil where its certificate was never seen here.
+    /// Its site; nil if its certificate is unknown here.
     public var site: String?
-    /// When, by the signer's clock, in milliseconds since 1970.
+    /// When it was signed, in milliseconds since 1970 by the signer's clock.
     public var createdMs: UInt64
-    /// What the operator said of it.
+    /// The operator's explanation.
     public var reason: String
     /// The signed document, hexadecimal.
     public var document: String
 
-    /// Fills in a line.
+    /// Creates an entry.
     public init(
         node: String, id: String, site: String?, createdMs: UInt64, reason: String,
         document: String
@@ -31,16 +31,17 @@ public struct RevocationView: Codable, Sendable {
 
 /// Every revocation that a node holds.
 public struct RevocationsView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// The mesh's identity, hexadecimal.
+    /// The mesh ID, in hexadecimal.
     public var meshId: String
-    /// One a document: a server that was revoked twice stands here twice.
+    /// One entry per document, so a server that was revoked twice appears twice.
     public var revocations: [RevocationView]
-    /// The root document by which they were judged, as it is carried, hexadecimal; in files alone.
+    /// The root document that verifies them, with its allowlist, in hexadecimal. Only files have
+    /// it.
     public var root: String?
 
-    /// Fills in the list.
+    /// Creates a list.
     public init(meshId: String, revocations: [RevocationView], root: String? = nil) {
         self.meshId = meshId
         self.revocations = revocations
@@ -48,42 +49,42 @@ public struct RevocationsView: Codable, Sendable {
     }
 }
 
-/// What revoking a server would mean, as far as the node asked can know.
+/// A preview of a server's revocation, based on what the responding node holds.
 public struct RevocationPlanView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// The server's name.
     public var node: String
-    /// Its identity, hexadecimal.
+    /// Its node ID, in hexadecimal.
     public var id: String
     /// Its site.
     public var site: String
-    /// Whether it is the node that was asked.
+    /// Whether it is the responding node.
     public var isSelf: Bool
     /// Other servers of its site that are members.
     public var neighbours: [String]
-    /// Those of them that are not there now: what only they hold is not known here.
+    /// The unreachable neighbours. They may have records that the plan does not include.
     public var absent: [String]
-    /// What it may write and the node that was asked does not hold; nothing of that would stand.
+    /// The scopes that it may write but the responding node lacks. Its writes there would be void.
     public var unheld: [String]
     /// Its logs.
     public var logs: [Log]
 
     /// One log of the server.
     public struct Log: Codable, Sendable {
-        /// Where.
+        /// The log's scope.
         public var scope: String
-        /// In which life, hexadecimal.
+        /// The writer generation, in hexadecimal.
         public var life: String
-        /// The last sequence that would stand; 0 for nothing.
+        /// The last sequence number that would remain valid; 0 if none would.
         public var through: UInt64
-        /// The last sequence that is known.
+        /// The last known sequence number.
         public var known: UInt64
-        /// The names of the lists of its commits that would stand, hexadecimal; none where the node
-        /// may lack some.
+        /// The IDs of the lists of commits that would remain valid, in hexadecimal; empty if the
+        /// responding node may lack some commits.
         public var lists: [String]
 
-        /// Fills in a line.
+        /// Creates an entry.
         public init(
             scope: String, life: String, through: UInt64, known: UInt64, lists: [String]
         ) {
@@ -95,7 +96,7 @@ public struct RevocationPlanView: Codable, Sendable {
         }
     }
 
-    /// Fills in the plan.
+    /// Creates the plan.
     public init(
         node: String, id: String, site: String, isSelf: Bool, neighbours: [String],
         absent: [String], unheld: [String], logs: [Log]
@@ -111,43 +112,44 @@ public struct RevocationPlanView: Codable, Sendable {
     }
 }
 
-/// A revocation was taken.
+/// The response to an accepted revocation.
 public struct RevokedView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// Whether the node did not have it yet.
     public var isNew: Bool
 
-    /// Fills in the answer.
+    /// Creates a response.
     public init(isNew: Bool) { self.isNew = isNew }
 }
 
-/// Every certificate that a node has, for commands that look which tickets were used.
+/// Every certificate that a node has, for commands that check which tickets were used.
 public struct AllCertificatesView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// Certificates, hexadecimal; layout: the article `TrustDocuments`.
+    /// Certificates, hexadecimal. The format is in the article `TrustDocuments`.
     public var certificates: [String]
 
-    /// Fills in the answer.
+    /// Creates a response.
     public init(certificates: [String]) { self.certificates = certificates }
 }
 
-/// The certificates of one server: signed bytes, of which a command that holds keys believes
-/// nothing that it has not verified itself.
+/// The certificates of one server. A command that signs with the operator's keys must verify them
+/// itself instead of trusting the response.
 public struct CertificatesView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// The server's name.
     public var node: String
-    /// Its identity, hexadecimal.
+    /// Its node ID, in hexadecimal.
     public var id: String
     /// Its site.
     public var site: String
-    /// Its certificates, hexadecimal, the newest first; layout: the article `TrustDocuments`.
+    /// Its certificates, hexadecimal, the newest first. The format is in the article
+    /// `TrustDocuments`.
     public var certificates: [String]
 
-    /// Fills in the answer.
+    /// Creates a response.
     public init(node: String, id: String, site: String, certificates: [String]) {
         self.node = node
         self.id = id
@@ -156,18 +158,18 @@ public struct CertificatesView: Codable, Sendable {
     }
 }
 
-/// A box whose certificate waits for an operator's word.
+/// A host whose certificate awaits an operator's approval.
 public struct EnrolmentView: Codable, Sendable {
-    /// Its certificate, hexadecimal; layout: the article `TrustDocuments`.
+    /// Its certificate, hexadecimal. The format is in the article `TrustDocuments`.
     public var certificate: String
-    /// Where it called from.
+    /// The address from which it connected.
     public var remote: String
-    /// How long ago it called first.
+    /// The time since its first connection.
     public var sinceSeconds: Double
-    /// How long ago it called last.
+    /// The time since its latest connection.
     public var lastHeardSeconds: Double
 
-    /// Fills in a line.
+    /// Creates an entry.
     public init(
         certificate: String, remote: String, sinceSeconds: Double, lastHeardSeconds: Double
     ) {
@@ -178,74 +180,74 @@ public struct EnrolmentView: Codable, Sendable {
     }
 }
 
-/// A locked server may have its key.
+/// A permission for a locked server to fetch its storage key from escrow.
 public struct UnlockView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// The server's name.
     public var node: String
     /// Its site.
     public var site: String
-    /// Its identity, hexadecimal.
+    /// Its node ID, in hexadecimal.
     public var id: String
-    /// From where it has to call.
+    /// The host from which it must connect.
     public var host: String
-    /// For how long that holds, for one time.
+    /// How long the permission lasts. It can be used once.
     public var holdsSeconds: Double
 
-    /// Fills in the answer.
+    /// Creates a response.
     public init(node: String, site: String, id: String, host: String, holdsSeconds: Double) {
         (self.node, self.site, self.id, self.host) = (node, site, id, host)
         self.holdsSeconds = holdsSeconds
     }
 }
 
-/// The boxes that called a node within ten minutes and wait to be approved.
+/// The hosts that await approval and have connected within the last ten minutes.
 public struct EnrolmentsView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// The first to call first.
+    /// In the order of their first connection.
     public var waiting: [EnrolmentView]
 
-    /// Fills in the list.
+    /// Creates a list.
     public init(waiting: [EnrolmentView]) { self.waiting = waiting }
 }
 
-/// An operator's word for a box was taken.
+/// The response to an accepted approval.
 public struct EnrolledView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// Whether the node did not have it yet.
     public var isNew: Bool
 
-    /// Fills in the answer.
+    /// Creates a response.
     public init(isNew: Bool) { self.isNew = isNew }
 }
 
-/// The root document that holds at a node.
+/// A node's current root document, which lists the keys that may enrol and revoke servers.
 public struct RootView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// The mesh's identity, hexadecimal.
+    /// The mesh ID, in hexadecimal.
     public var meshId: String
-    /// What people call the mesh.
+    /// The mesh's name.
     public var name: String
     /// The version of the root document.
     public var version: UInt32
-    /// When that was made, by its maker's clock, in milliseconds since 1970.
+    /// When it was signed, in milliseconds since 1970 by the signer's clock.
     public var createdMs: UInt64
-    /// Whether the node has the list of what stands of retired keys; it comes with the first link.
+    /// Whether the node has the allowlist of retired keys' signatures, which its first peer sends.
     public var isWhole: Bool
     /// The newest epoch of the mesh's secret that the node knows.
     public var secretEpoch: UInt32
-    /// The document as it is carried, hexadecimal; layout: the article `TrustDocuments`.
+    /// The document with its allowlist, in hexadecimal. See the article `TrustDocuments`.
     public var document: String
-    /// Whether the node did not have it yet; nil where nothing was brought.
+    /// Whether the submitted document was new to the node; nil if none was submitted.
     public var isNew: Bool?
-    /// True if the change that was brought is stored in a database that has a standby.
+    /// True if the submitted change is stored in a database that has a standby.
     public var reachesStandby: Bool?
 
-    /// Fills in the answer.
+    /// Creates a response.
     public init(
         meshId: String, name: String, version: UInt32, createdMs: UInt64, isWhole: Bool,
         secretEpoch: UInt32, document: String, isNew: Bool?
@@ -261,18 +263,18 @@ public struct RootView: Codable, Sendable {
     }
 }
 
-/// A change of the mesh's secret was taken.
+/// The response to an accepted rotation of the mesh secret.
 public struct SecretView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// The newest epoch that the node knows.
     public var epoch: UInt32
     /// Whether the node did not have it yet.
     public var isNew: Bool
-    /// True if the change that was brought is stored in a database that has a standby.
+    /// True if the submitted change is stored in a database that has a standby.
     public var reachesStandby: Bool?
 
-    /// Fills in the answer.
+    /// Creates a response.
     public init(epoch: UInt32, isNew: Bool) {
         self.epoch = epoch
         self.isNew = isNew

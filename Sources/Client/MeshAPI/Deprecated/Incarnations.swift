@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Release bf53ad9 called `life` `incarnation`. Its clients require that JSON field.
+// The JSON field `life` is the writer generation. Clients of release bf53ad9 require it under the
+// name `incarnation`.
 
 private enum LogField: String, CodingKey {
     case node, scope, life, incarnation, frontier, through, known, lists

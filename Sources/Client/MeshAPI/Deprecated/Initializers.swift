@@ -9,8 +9,8 @@
 #endif
 
 extension AddressView {
-    /// Takes the rung and the code as strings.
-    @available(*, deprecated, message: "pass StableWord values") @_disfavoredOverload
+    /// Takes the discovery source and the code as strings.
+    @available(*, deprecated, message: "pass StableCode values") @_disfavoredOverload
     public init(
         address: String, rung: String, node: String?, dials: Int, failures: Int, code: String?,
         error: String?
@@ -23,7 +23,7 @@ extension AddressView {
 
 extension ServerContentView {
     /// Takes the phase as a string.
-    @available(*, deprecated, message: "pass a StableWord") @_disfavoredOverload
+    @available(*, deprecated, message: "pass a StableCode") @_disfavoredOverload
     public init(
         node: String, site: String, active: String?, target: String, phase: String,
         bytesHere: UInt64, bytesAll: UInt64, reason: String?, toldSeconds: Double?

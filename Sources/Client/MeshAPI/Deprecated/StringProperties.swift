@@ -31,7 +31,7 @@ extension StringProperties where Self == WhyView {
 }
 
 extension StringProperties where Self == AddressView {
-    /// The rung as a string.
+    /// The discovery source as a string.
     @available(*, deprecated, message: "use the typed property") @_disfavoredOverload
     public var rung: String {
         get { rung.rawValue }

@@ -1,96 +1,97 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A word of the API that programs decide on. Its spelling never changes.
+/// A code in an API response that programs can rely on. Its spelling never changes.
 ///
-/// It is no enum, because a newer server may say a word that this program does not know.
+/// It is not an enum, because a newer server may send a code that this program does not know.
+/// `Subject` only keeps the different sets of codes apart.
 public struct StableWord<Subject>: RawRepresentable, Hashable, Codable, Sendable,
     CustomStringConvertible
 {
-    /// The word in JSON.
+    /// The code in JSON.
     public let rawValue: String
 
-    /// Takes any word.
+    /// Accepts any code, including an unknown one.
     public init(rawValue: String) { self.rawValue = rawValue }
 
-    /// The word as commands print it.
+    /// The code as commands print it.
     public var description: String { rawValue }
 }
 
-/// What keeps a server or a scope from being in step.
+/// Why a server or a scope is not in sync.
 extension StableWord<WhyView> {
-    /// Nothing is in the way.
+    /// It is in sync.
     public static let inStep = Self(rawValue: "in_step")
     /// It is reached through other servers.
     public static let relayed = Self(rawValue: "relayed")
     /// Records are still on their way.
     public static let behind = Self(rawValue: "behind")
-    /// Nothing answers.
+    /// Nothing responds at the address.
     public static let unreachable = Self(rawValue: "unreachable")
     /// The name does not resolve.
     public static let dnsFailed = Self(rawValue: "dns_failed")
-    /// A web server answers, such as a captive portal.
+    /// A web server responds, such as a captive portal.
     public static let webServer = Self(rawValue: "web_server")
-    /// This server itself answers there.
+    /// The address is this server's own.
     public static let ownAddress = Self(rawValue: "own_address")
-    /// A server of another mesh answers.
+    /// A server of another mesh responds.
     public static let wrongMesh = Self(rawValue: "wrong_mesh")
     /// The two programs share no version of the protocol.
     public static let noCommonVersion = Self(rawValue: "no_common_version")
-    /// A certificate was not taken.
+    /// A certificate was refused.
     public static let certificateRefused = Self(rawValue: "certificate_refused")
-    /// An operator has taken the server out of the mesh.
+    /// An operator has revoked the server.
     public static let revoked = Self(rawValue: "revoked")
     /// The server has left the mesh.
     public static let left = Self(rawValue: "left")
-    /// A certificate does not allow to hold it.
+    /// A certificate does not grant access to the scope.
     public static let noGrant = Self(rawValue: "no_grant")
     /// The namespace is not known here.
     public static let policyUnknown = Self(rawValue: "policy_unknown")
-    /// The disk has no room.
+    /// The disk is full.
     public static let diskFull = Self(rawValue: "disk_full")
     /// A clock is far from the others.
     public static let clockSuspect = Self(rawValue: "clock_suspect")
-    /// Records have rotted, and are asked for.
+    /// Corrupt records are being refetched from peers.
     public static let damaged = Self(rawValue: "damaged")
 }
 
-/// How an address came to be known.
+/// How an address was discovered.
 extension StableWord<AddressView> {
-    /// Settings or the ticket name it.
+    /// It is in the settings or the enrolment ticket.
     public static let seed = Self(rawValue: "seed")
     /// Multicast announced it.
     public static let beacon = Self(rawValue: "beacon")
-    /// An earlier process knew it.
+    /// It was saved before the last restart.
     public static let remembered = Self(rawValue: "remembered")
-    /// A peer told it.
+    /// A peer advertised it.
     public static let told = Self(rawValue: "told")
 }
 
-/// How a site is.
+/// The health of a site.
 extension StableWord<SiteView> {
-    /// No server of it is heard.
+    /// All of its servers are unreachable.
     public static let dark = Self(rawValue: "dark")
-    /// Some of its servers are not heard.
+    /// Some of its servers are unreachable.
     public static let partly = Self(rawValue: "partly")
-    /// A server says that something is wrong with it.
+    /// A server reports a health issue.
     public static let troubled = Self(rawValue: "troubled")
-    /// A server has lacked records for long.
+    /// A server has been missing records for a long time.
     public static let behind = Self(rawValue: "behind")
-    /// A server has not said how it is.
+    /// A server has not reported its health.
     public static let unknown = Self(rawValue: "unknown")
-    /// None of that.
+    /// The site is healthy.
     public static let well = Self(rawValue: "well")
 }
 
-/// How far a server is with a release.
+/// A server's progress with a content release.
 extension StableWord<ServerContentView> {
-    /// It serves what it should.
+    /// It serves its target release.
     public static let active = Self(rawValue: "active")
     /// Chunks are missing.
     public static let fetching = Self(rawValue: "fetching")
-    /// It waits for its neighbours or its hour.
+    /// It has the release, and waits for its neighbours or the activation time.
     public static let ready = Self(rawValue: "ready")
-    /// Its stage has not begun.
+    /// Its rollout stage has not begun.
     public static let held = Self(rawValue: "held")
     /// It cannot serve the release.
     public static let failed = Self(rawValue: "failed")

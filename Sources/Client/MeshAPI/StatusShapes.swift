@@ -1,67 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if canImport(FoundationEssentials)
-    public import FoundationEssentials
-#else
-    public import Foundation
-#endif
-
-/// The version of every JSON answer; a field may be added under it, none changed or taken away.
-public let meshAPIVersion = 1
-
-/// The coders of every JSON answer: snake case, stable order.
-public enum MeshJSON {
-    /// Encodes an answer.
-    public static func encode(_ value: some Encodable) throws -> Data {
-        let encoder = JSONEncoder()
-        encoder.keyEncodingStrategy = .convertToSnakeCase
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        return try encoder.encode(value)
-    }
-
-    /// Decodes an answer.
-    public static func decode<T: Decodable>(_ type: T.Type, from data: Data) throws -> T {
-        let decoder = JSONDecoder()
-        if !(type is any SpelledAsSent.Type) {
-            decoder.keyDecodingStrategy = .convertFromSnakeCase
-        }
-        return try decoder.decode(type, from: data)
-    }
-}
-
-/// An answer whose keys are spelled as they are sent. To convert those of thousands of lines takes
-/// longer than to read them.
-protocol SpelledAsSent {}
-
-/// An error answer (RFC 9457).
-public struct Problem: Codable, Error, Sendable, Equatable {
-    /// A stable word for programs.
-    public var code: String
-    /// What went wrong in general.
-    public var title: String
-    /// The HTTP status.
-    public var status: Int
-    /// What went wrong here.
-    public var detail: String
-    /// The index, from 0, of the write of a batch that caused the problem.
-    public var write: Int?
-    /// The key of that write.
-    public var key: String?
-
-    /// Names a problem.
-    public init(code: String, title: String, status: Int, detail: String) {
-        self.code = code
-        self.title = title
-        self.status = status
-        self.detail = detail
-    }
-}
-
-/// One node of the mesh as this one sees it.
+/// One node of the mesh, as the responding node sees it.
 public struct PeerView: Codable, Sendable {
     /// The node's name.
     public var node: String
-    /// Its identity, hexadecimal.
+    /// Its node ID, in hexadecimal.
     public var id: String
     /// Its site.
     public var site: String
@@ -69,41 +12,41 @@ public struct PeerView: Codable, Sendable {
     public var role: String
     /// Its groups.
     public var groups: [String]
-    /// Whether it is there.
+    /// Its membership state.
     public var state: PeerState
-    /// Seconds since it has been in that state; nil for this node itself.
+    /// How long it has been in that state; nil for the responding node.
     public var stateSeconds: Double?
-    /// `lan ADDRESS`, `wan ADDRESS`, `via NODE`, or `-`.
+    /// How it is reached: `lan ADDRESS`, `wan ADDRESS`, `via NODE`, or `-`.
     public var path: String
     /// The last round trip, in seconds.
     public var rttSeconds: Double?
-    /// Records that it lacks of what is here: by comparisons while it is linked, by its own report
-    /// while it is not; nil where neither tells.
+    /// How many of this node's records it lacks; nil if unknown. The number comes from anti-entropy
+    /// while it is linked, and otherwise from its own report.
     public var behind: UInt64?
-    /// How many seconds ago that was so.
+    /// The age of the measurement `behind`.
     public var behindSeconds: Double?
     /// Records of its site that, by its last report, the centre has not confirmed.
     public var unsent: UInt64?
     /// Seconds that the oldest of them has waited; nil if there is none.
     public var unsentSeconds: Double?
-    /// Seconds since it said how it is; nil if it never did.
+    /// The age of its last health report; nil if there is none.
     public var reportSeconds: Double?
-    /// What it says is wrong, as stable words: those of the article `ServerReports`.
+    /// The codes of the health issues that it reports; see the article `ServerReports`.
     public var trouble: [String]?
     /// Bytes free on its disk, by its last report.
     public var diskFreeBytes: UInt64?
-    /// How it is with its content: `ok`, channels that are as they should be of all, or `failed`.
+    /// The state of its content: `ok`, `failed`, or how many of its channels are up to date.
     public var content: String?
-    /// Seconds since both were proven to hold the same.
+    /// Seconds since the two nodes were last verified to be in sync.
     public var lastSyncSeconds: Double?
-    /// How far its clock is before this host's, in seconds, give or take a round trip.
+    /// How far its clock is ahead of this host's, accurate to one round trip.
     public var clockOffsetSeconds: Double?
     /// Its program's version.
     public var version: String?
-    /// Its assessment; nil if it is no member, and from a server that predates the field.
+    /// Its health; nil for a former member, and from a server that predates the field.
     public var health: HealthView?
 
-    /// Fills in what every line has.
+    /// Creates an entry for an unreachable node, without the optional fields.
     public init(node: String, id: String, site: String, role: String, groups: [String]) {
         self.node = node
         self.id = id
@@ -117,7 +60,7 @@ public struct PeerView: Codable, Sendable {
 
 /// Every node known to this one.
 public struct PeersView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// This node's name.
     public var node: String
@@ -125,12 +68,12 @@ public struct PeersView: Codable, Sendable {
     public var peers: [PeerView]
     /// The sites that are left out because their partition is unavailable; nil if none is.
     public var missing: [MissingRange]?
-    /// What is wrong, each with what to do.
+    /// The health issues as text, each with advice.
     public var trouble: [String]
     /// The same as structured data; nil from a server that predates it.
     public var issues: [IssueView]?
 
-    /// Fills in the list.
+    /// Creates a list.
     public init(node: String, peers: [PeerView], trouble: [String]) {
         self.node = node
         self.peers = peers
@@ -138,16 +81,16 @@ public struct PeersView: Codable, Sendable {
     }
 }
 
-/// What a node holds of one author's log in a scope.
+/// How much a node has of one author's log in a scope.
 public struct LogView: Codable, Sendable, Equatable {
     /// The author's node, hexadecimal.
     public var node: String
-    /// The author's life, hexadecimal.
+    /// The writer generation, in hexadecimal.
     public var life: String
-    /// Every sequence up to this is known.
+    /// The log is known without gaps up to this sequence number.
     public var frontier: UInt64
 
-    /// Fills in a line.
+    /// Creates an entry.
     public init(node: String, life: String, frontier: UInt64) {
         self.node = node
         self.life = life
@@ -155,18 +98,18 @@ public struct LogView: Codable, Sendable, Equatable {
     }
 }
 
-/// The digest of one scope; equal on two nodes when they hold the same.
+/// The digest of one scope. Two nodes have equal digests when they hold the same records.
 public struct DigestView: Codable, Sendable {
     /// The scope.
     public var scope: String
     /// The Merkle root, hexadecimal.
     public var root: String
-    /// Live records, deletions among them.
+    /// The number of live records, including tombstones.
     public var records: Int
     /// The logs.
     public var logs: [LogView]
 
-    /// Fills in a digest.
+    /// Creates a digest.
     public init(scope: String, root: String, records: Int, logs: [LogView]) {
         self.scope = scope
         self.root = root
@@ -177,28 +120,28 @@ public struct DigestView: Codable, Sendable {
 
 /// The digests of a node.
 public struct DigestsView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
-    /// One a scope.
+    /// One digest per scope.
     public var digests: [DigestView]
     /// The ranges of sites that are left out; nil if there are none.
     public var missing: [MissingRange]?
 
-    /// Fills in the list.
+    /// Creates a list.
     public init(digests: [DigestView]) { self.digests = digests }
 }
 
-/// A node at a glance.
+/// A summary of a node's state.
 public struct StatusView: Codable, Sendable {
-    /// `meshAPIVersion`.
+    /// The API version.
     public var v = meshAPIVersion
     /// The mesh's name.
     public var mesh: String
-    /// The mesh's identity, hexadecimal.
+    /// The mesh ID, in hexadecimal.
     public var meshId: String
     /// The node's name.
     public var node: String
-    /// Its identity, hexadecimal.
+    /// Its node ID, in hexadecimal.
     public var id: String
     /// Its site.
     public var site: String
@@ -214,9 +157,9 @@ public struct StatusView: Codable, Sendable {
     public var uptimeSeconds: Double
     /// How many peers are linked.
     public var linked: Int
-    /// The node that keeps this site's links to other sites.
+    /// The node that maintains this site's links to other sites.
     public var gateway: String?
-    /// How far the peers' clocks are before this host's, in seconds, at the median.
+    /// The median by which the peers' clocks are ahead of this host's.
     public var clockOffsetSeconds: Double?
     /// Whether a central server is reachable; always true on a central server.
     public var centreReachable: Bool?
@@ -226,40 +169,40 @@ public struct StatusView: Codable, Sendable {
     public var unsentSeconds: Double?
     /// Scopes with their live records.
     public var scopes: [ScopeView]
-    /// Bytes of the database.
+    /// The size of the database.
     public var diskBytes: Int
-    /// Bytes free where it lies.
+    /// The free space on its disk.
     public var diskFreeBytes: Int
-    /// Places that wait to be fetched again after damage.
+    /// The number of log entries that were lost to corruption and have yet to be refetched.
     public var holes: Int
     /// Interfaces on which beacons are sent.
     public var interfaces: [String]
     /// Addresses that were dialled, with the last error.
     public var addresses: [AddressView]
-    /// What is wrong, each with what to do.
+    /// The health issues as text, each with advice.
     public var trouble: [String]
     /// The same as structured data; nil from a server that predates it.
     public var issues: [IssueView]?
     /// The assessment of this server alone; nil from a server that predates it.
     public var health: HealthView?
 
-    /// A scope and how much is in it.
+    /// A scope and its record counts.
     public struct ScopeView: Codable, Sendable {
         /// The scope.
         public var scope: String
-        /// Live records, deletions among them.
+        /// The number of live records, including tombstones.
         public var records: Int
         /// This scope's share of the site's unsent records; nil if it has none.
         public var unsent: UInt64?
 
-        /// Fills in a line.
+        /// Creates an entry.
         public init(scope: String, records: Int) {
             self.scope = scope
             self.records = records
         }
     }
 
-    /// Fills in the status.
+    /// Creates the status.
     public init(
         mesh: String, meshId: String, node: String, id: String, site: String, role: String,
         version: String, incarnation: String, uptimeSeconds: Double, linked: Int,
