@@ -6,17 +6,16 @@ internal import NIOHTTP1
 internal import NIOPosix
 internal import Synchronization
 
-/// Connections that stay open for the next call.
+/// Keeps idle HTTP connections open for reuse.
 final class ConnectionPool: Sendable {
-    /// Most that wait for a call.
     private static let idleMax = 16
-    /// For so long one waits. A server waits for longer.
+    /// It is shorter than the server's idle timeout.
     private static let patience = TimeAmount.seconds(30)
 
     private struct State {
         var idle: [(number: UInt64, endpoint: Endpoint, channel: any Channel)] = []
         var last: UInt64 = 0
-        /// By the file of the authority.
+        /// TLS contexts by the path of their CA file.
         var tls: [String?: ClientTLS] = [:]
     }
 
@@ -26,7 +25,7 @@ final class ConnectionPool: Sendable {
         for (_, _, channel) in state.withLock(\.idle) { channel.close(promise: nil) }
     }
 
-    /// A connection that another call has left; nil where there is none.
+    /// Removes and returns the most recently used idle connection to the endpoint, if any.
     func take(_ endpoint: Endpoint) -> (any Channel)? {
         state.withLock { state in
             state.idle.removeAll { !$0.channel.isActive }
@@ -35,7 +34,8 @@ final class ConnectionPool: Sendable {
         }
     }
 
-    /// Keeps a connection whose call is answered.
+    /// Returns a connection to the pool after a complete response, or closes it if the pool is
+    /// full.
     func give(_ channel: any Channel, to endpoint: Endpoint) {
         let number: UInt64? = state.withLock { state in
             guard state.idle.count < Self.idleMax else { return nil }
@@ -57,7 +57,7 @@ final class ConnectionPool: Sendable {
         channel?.close(promise: nil)
     }
 
-    /// Opens a connection for an exchange, and begins with that.
+    /// Opens a new connection and starts the exchange on it.
     func connect(_ endpoint: Endpoint, for exchange: Exchange) async throws {
         let tls: (ClientTLS, String)? =
             if case .https(let host, _, _, let authority) = endpoint {

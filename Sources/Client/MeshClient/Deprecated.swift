@@ -70,7 +70,7 @@ extension NodeClient {
     }
 
     /// The lines of a signed export.
-    @available(*, deprecated, message: "use the overload that returns AnswerLines")
+    @available(*, deprecated, message: "use the overload that returns ResponseLines")
     @_disfavoredOverload
     public func signedExport(_ namespace: String) async throws -> AsyncThrowingStream<
         [UInt8], any Error

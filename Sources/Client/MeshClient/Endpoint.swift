@@ -6,22 +6,21 @@
     internal import Foundation
 #endif
 
-/// Where a node's API is reached.
+/// The address and credentials of a node's API.
 public enum Endpoint: Hashable, Sendable {
     /// The admin socket of the local node.
     case socket(String)
-    /// The HTTP port of a node, with a token where one is needed.
+    /// The HTTP port of a node, with a token if one is needed.
     case http(host: String, port: Int, token: String?)
-    /// The same over TLS. The authority is a file in PEM, whose certificates are believed; without
-    /// one those are that the host knows.
+    /// The same over TLS. `authority` is a PEM file of trusted CAs; nil uses the system's.
     case https(host: String, port: Int, token: String?, authority: String?)
 
-    /// Takes `http://HOST:PORT` or `https://HOST:PORT`; nil for anything else.
+    /// Parses `http://HOST:PORT` or `https://HOST:PORT`; nil for anything else.
     public init?(url: String, token: String?, authority: String? = nil) {
         guard let parts = URLComponents(string: url), let host = parts.host, !host.isEmpty else {
             return nil
         }
-        // An address of IPv6 stands in brackets there, and nowhere else.
+        // URLs put an IPv6 address in brackets, which the resolver does not accept.
         let bare = host.hasPrefix("[") ? String(host.dropFirst().dropLast()) : host
         let port = parts.port ?? 7373
         switch parts.scheme {
@@ -38,7 +37,7 @@ public enum Endpoint: Hashable, Sendable {
         }
     }
 
-    /// What a request names as its host.
+    /// The value of the `Host` header.
     var authority: String {
         switch self {
         case .socket: "localhost"

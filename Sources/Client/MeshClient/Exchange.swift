@@ -5,9 +5,9 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
 
-/// A request, and what takes its answer.
+/// An HTTP request and the stream that receives its response.
 struct Exchange: Sendable {
-    /// Tells a quiet feed from a server that has stopped, sooner than its heartbeats would.
+    /// Distinguishes an idle feed from a dead server sooner than missing heartbeats would.
     struct Probe: Sendable {
         /// The silence after which the server is probed.
         let interval: Duration
@@ -18,16 +18,16 @@ struct Exchange: Sendable {
     let body: ByteBuffer
     let parts: AsyncThrowingStream<HTTPConnection.Part, any Error>.Continuation
     let flow: Flow
-    /// How long the server may be silent; nil for any time.
+    /// How long the server may be silent; nil for no limit.
     let patience: TimeAmount?
-    /// Whether the connection has carried others before.
+    /// Whether the connection came from the pool.
     let isOnKept: Bool
-    /// Takes the connection where it can carry another.
+    /// Returns the connection to the pool if it can be reused.
     let keep: (@Sendable (any Channel) -> Void)?
     let upload: FileUpload?
     let probe: Probe?
 
-    /// Closes the connection once nobody wants the answer any more.
+    /// Closes the connection if the reader cancels the response.
     func end(with channel: any Channel) {
         parts.onTermination = { reason in
             if case .cancelled = reason { channel.close(promise: nil) }
@@ -35,17 +35,17 @@ struct Exchange: Sendable {
     }
 }
 
-/// A connection that another call had left ended before it brought an answer: the server may have
-/// closed it before it saw the request.
+/// A pooled connection closed before any response arrived. The server may have closed it before it
+/// saw the request.
 struct StaleConnection: Error {}
 
-/// Carries one exchange after the other over a connection.
+/// Runs exchanges on one connection, one at a time.
 final class ExchangeHandler: ChannelDuplexHandler {
     typealias InboundIn = HTTPClientResponsePart
     typealias OutboundIn = Exchange
     typealias OutboundOut = HTTPClientRequestPart
 
-    /// What a new connection is for: whatever ends it at once is told there.
+    /// Starts as soon as the connection is active, so that it receives any immediate failure.
     private var first: Exchange?
     private var exchange: Exchange?
     private var hasHead = false
@@ -179,7 +179,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // Who closes without a farewell of TLS has not cut anything short that has a length.
+        // Between exchanges an error, such as a missing TLS close_notify, truncates nothing.
         if exchange == nil { return context.close(promise: nil) }
         end(context, ClientError.unreachable(TLSError.reason(of: error) ?? "\(error)"))
     }

@@ -12,7 +12,6 @@ internal import NIOPosix
     internal import Foundation
 #endif
 
-/// An answer of the API.
 struct Answer: Sendable {
     let status: Int
     let headers: [(name: String, value: String)]
@@ -29,7 +28,7 @@ struct Call: Sendable {
     var path: String
     var headers: [(name: String, value: String)] = []
     var body: [UInt8] = []
-    /// How long the server was asked to wait before it answers.
+    /// How long the request asks the server to wait. It extends the timeout.
     var wait = Duration.zero
     /// Is sent instead of `body`.
     var upload: FileUpload?
@@ -38,7 +37,7 @@ struct Call: Sendable {
 
     var idempotencyKey: String? { headers.first { $0.name == "Idempotency-Key" }?.value }
 
-    /// Whether it does no more if it is sent twice.
+    /// Whether sending it twice has the same effect as sending it once.
     var mayBeRepeated: Bool {
         method == "GET" || idempotencyKey != nil
     }
@@ -63,20 +62,20 @@ extension Call {
     }
 }
 
-/// Calls to one endpoint, each on a connection that is free.
+/// Sends requests to one endpoint, each on a pooled or a new connection.
 struct HTTPConnection: Sendable {
     enum Part: Sendable {
         case head(status: Int, headers: [(name: String, value: String)])
         case bytes([UInt8])
     }
 
-    /// Longest answer that is kept in memory, and longest line of a stream.
+    /// The largest response that is buffered in memory.
     static let answerBytesMax = 256 << 20
     /// The first line of a signed export has up to 32 MiB of retained signatures in hexadecimal.
     static let lineBytesMax = 40 << 20
 
     let endpoint: Endpoint
-    /// How long the server may be silent; nil for any time.
+    /// How long the server may be silent; nil for no limit.
     let patience: Duration?
     let pool: ConnectionPool
     var onWarning: (@Sendable (String) -> Void)?
@@ -86,7 +85,6 @@ struct HTTPConnection: Sendable {
     var attempts: WriteAttempts?
     var probe: Exchange.Probe?
 
-    /// What a failed connection says to a person.
     private static func reason(_ error: any Error, at endpoint: Endpoint) -> String {
         let first = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
         let why =
@@ -97,9 +95,9 @@ struct HTTPConnection: Sendable {
             "\(path): \(why); the server may be stopped, starting, waiting for its store, or a PostgreSQL standby, which opens no socket; see its log"
     }
 
-    /// Sends a call and gives the parts of its answer as they come, over a connection of its own.
+    /// Sends a request on a dedicated connection and streams the response.
     ///
-    /// - Throws: `ClientError.unreachable` where nobody answers.
+    /// - Throws: `ClientError.unreachable` if the server does not respond.
     func parts(_ call: Call) async throws -> AnswerParts {
         var waited = Duration.zero
         while true {
@@ -190,9 +188,9 @@ struct HTTPConnection: Sendable {
         return (AnswerParts(stream: stream, flow: flow), exchange)
     }
 
-    /// Sends a call and collects its answer; a problem document becomes an error.
+    /// Sends a request and buffers the response. An error status is thrown as a `Problem`.
     func answer(_ call: Call) async throws -> Answer {
-        // The attempt that the caller knows of stays unanswered, whatever becomes of this one.
+        // Count the caller's earlier attempt, whose outcome stays unknown whatever this one does.
         if call.isRetry, let key = call.idempotencyKey { attempts?.recordSending(key: key) }
         var waited = Duration.zero
         while true {
@@ -207,13 +205,13 @@ struct HTTPConnection: Sendable {
     }
 
     private func send(_ call: Call) async throws -> Answer {
-        // What may have come about already is asked for again only where that changes nothing.
+        // A stale pooled connection forces a resend, which is safe only for idempotent requests.
         if call.mayBeRepeated, call.upload == nil, mayUseKept, let kept = pool.take(endpoint) {
             let (parts, exchange) = prepare(call, isOnKept: true, keeps: true)
             exchange.end(with: kept)
             if let key = call.idempotencyKey { attempts?.recordSending(key: key) }
             kept.writeAndFlush(exchange).whenFailure { _ in
-                // Where the connection has told more of it, that was told before.
+                // This has no effect if the handler has already reported a more specific error.
                 exchange.parts.finish(throwing: StaleConnection())
             }
             do { return try await collect(parts) } catch is StaleConnection {}
@@ -225,8 +223,7 @@ struct HTTPConnection: Sendable {
         return try await collect(parts)
     }
 
-    /// A host without power does not end its connections: whoever would wait for ever opens a new
-    /// one.
+    /// A host that loses power leaves its connections half-open, so reuse over TCP needs a timeout.
     private var mayUseKept: Bool {
         if case .socket = endpoint { return true }
         return patience != nil
@@ -255,7 +252,7 @@ struct HTTPConnection: Sendable {
 }
 
 extension Answer {
-    /// The problem that an answer tells of.
+    /// The problem document in the body, or a generic one for the status.
     var problem: Problem {
         if let problem = try? MeshJSON.decode(Problem.self, from: Data(body)) { return problem }
         return Problem(

@@ -8,7 +8,7 @@ package import MeshAPI
     internal import Foundation
 #endif
 
-/// The requests that unlock a sealed server with a one-time code.
+/// The requests that unlock an encrypted server with a one-time code.
 package struct LockClient: Sendable {
     private let node: NodeClient
 

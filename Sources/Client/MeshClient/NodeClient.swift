@@ -9,29 +9,29 @@ internal import MeshBasics
     internal import Foundation
 #endif
 
-/// Why a call came to nothing before the node could answer; a node's own refusals are `Problem`s.
+/// A failure to get a valid response. Errors that a server reports are thrown as `Problem`.
 public enum ClientError: Error, Sendable {
-    /// Nobody answers at the endpoint.
+    /// The server does not respond.
     case unreachable(String)
-    /// The answer is not one of this API.
+    /// The response does not conform to the API.
     case unexpected(String)
-    /// It is not `http://HOST:PORT` or `https://HOST:PORT`.
+    /// The URL is not `http://HOST:PORT` or `https://HOST:PORT`.
     case badURL(String)
-    /// TLS is wanted, and there is none.
+    /// TLS could not be set up.
     case noTLS(String)
 }
 
-/// A node's HTTP API, for programs: what `meshctl` uses.
+/// A client for the HTTP API of one node. `SiteClient` adds failover between a site's servers.
 ///
-/// Connections stay open for the next call. Errors of the node are thrown as `Problem`.
+/// Connections are pooled. Errors that the node reports are thrown as `Problem`.
 public struct NodeClient: Sendable {
     var connection: HTTPConnection
-    /// The name of writes that are given none.
+    /// The idempotency key for writes that specify none.
     let requestName: String?
 
-    /// Talks to an endpoint; nothing is opened yet.
+    /// Creates a client without connecting.
     ///
-    /// - Parameter patience: how long the server may be silent; nil for any time.
+    /// - Parameter timeout: how long the server may be silent; nil for no limit.
     public init(_ endpoint: Endpoint, patience: Duration? = nil) {
         self.init(endpoint, patience: patience, requestName: nil, ConnectionPool())
     }
@@ -57,7 +57,7 @@ public struct NodeClient: Sendable {
         set { connection.onPartial = newValue }
     }
 
-    /// The partition that alone answers requests for no single site; nil for the whole fleet.
+    /// Limits fleet-wide requests to one partition (shard) of the centre; nil for all partitions.
     public var partition: String? {
         get { connection.partition }
         set { connection.partition = newValue }
@@ -67,12 +67,12 @@ public struct NodeClient: Sendable {
 
     /// Every node of the mesh as this one sees it.
     ///
-    /// - Parameter site: the site whose nodes are wanted; nil for all.
+    /// - Parameter site: limits the list to one site; nil for all.
     public func peers(site: String? = nil) async throws -> PeersView {
         try await get("/v1/peers" + Self.site(site))
     }
 
-    /// Every site of the mesh, those with trouble first.
+    /// Every site of the mesh, those with health issues first.
     public func sites() async throws -> SitesView { try await get("/v1/sites") }
 
     /// The partitions of the centre; the node has to be central.
@@ -88,7 +88,7 @@ public struct NodeClient: Sendable {
         return nil
     }
 
-    /// This node at a glance.
+    /// A summary of the node's state.
     public func status() async throws -> StatusView { try await get("/v1/status") }
 
     /// The digests of all scopes, or of one.
@@ -96,21 +96,20 @@ public struct NodeClient: Sendable {
         try await get(scope.map { "/v1/digest/\(Self.escape($0))" } ?? "/v1/digest")
     }
 
-    /// What discovery sent, heard and dialled; only on the admin socket.
+    /// The state of peer discovery. Needs the admin socket.
     public func discovery() async throws -> DiscoveryView { try await get("/v1/discovery") }
 
-    /// The first cause that keeps a node, scope or address from being in step; only on the admin
-    /// socket.
+    /// The first reason why a node, scope or address is not in sync. Needs the admin socket.
     public func why(_ subject: String) async throws -> WhyView {
         try await get("/v1/why/\(Self.escape(subject))")
     }
 
-    /// What another server says of itself; the node has to be one of the centre.
+    /// Runs a diagnostic request on another server. The connected node must be central.
     ///
     /// - Parameters:
-    ///   - server: its name, with its site before it, or its identity.
-    ///   - question: `status`, `why`, `discovery` or `logs`.
-    ///   - subject: what `why` is about; the node that is asked, if nil.
+    ///   - server: `NAME`, `SITE/NAME` or a node ID.
+    ///   - topic: `status`, `why`, `discovery` or `logs`.
+    ///   - subject: what `why` diagnoses; by default the node that is asked.
     public func ask<Answer: Decodable>(
         _ server: String, _ question: String, subject: String? = nil
     ) async throws -> Answer {
@@ -119,13 +118,13 @@ public struct NodeClient: Sendable {
         return try Self.decode(try await connection.answer(Call(method: "POST", path: path)))
     }
 
-    /// Takes the node out of its mesh for good; only on the admin socket.
+    /// Removes the node from its mesh permanently. Needs the admin socket.
     public func leave(force: Bool = false) async throws -> LeaveView {
         let path = "/v1/leave" + (force ? "?force=true" : "")
         return try Self.decode(try await connection.answer(Call(method: "POST", path: path)))
     }
 
-    /// Has the node compare with its peers now.
+    /// Starts an anti-entropy round with the node's peers.
     public func syncNow() async throws {
         _ = try await connection.answer(Call(method: "POST", path: "/v1/sync"))
     }
@@ -138,7 +137,7 @@ public struct NodeClient: Sendable {
         try await get("/v1/scopes/\(Self.escape(namespace))")
     }
 
-    /// Brings a signed policy in; only a central node takes it.
+    /// Submits a signed namespace policy. The node must be central.
     public func define(_ namespace: String, _ document: [UInt8]) async throws -> NamespaceView {
         try await send("PUT", "/v1/namespaces/\(Self.escape(namespace))", body: document)
     }
@@ -147,42 +146,42 @@ public struct NodeClient: Sendable {
         site.map { "?site=\(escape($0))" } ?? ""
     }
 
-    /// The tokens of a site's apps; of the node's own where none is named.
+    /// The access tokens of a site, by default the node's own.
     public func tokens(site: String? = nil) async throws -> TokensView {
         try await get("/v1/tokens" + Self.site(site))
     }
 
-    /// Makes a token; its secret is in the answer, once.
+    /// Creates a token. Only this response contains its secret.
     public func makeToken(_ token: TokenView, site: String? = nil) async throws -> TokenView {
         let body = Array(try MeshJSON.encode(token))
         return try await send("POST", "/v1/tokens" + Self.site(site), body: body)
     }
 
-    /// Takes a token back, at all servers of the site.
+    /// Revokes a token on all servers of the site.
     public func revokeToken(_ name: String, site: String? = nil) async throws {
         let path = "/v1/tokens/\(Self.escape(name))" + Self.site(site)
         _ = try await connection.answer(Call(method: "DELETE", path: path))
     }
 
-    /// The servers of the node's site, as apps reach them.
+    /// The servers of the node's site, with their URLs.
     public func servers() async throws -> ServersView { try await get("/v1/servers") }
 
     // MARK: Records
 
-    /// A record's value with what was said of it.
+    /// A record's value and metadata.
     public struct Value: Sendable {
         /// The bytes as they were written.
         public let body: [UInt8]
         /// Their media type.
         public let contentType: String
-        /// The key's state, for a conditional write.
+        /// The key's version, for a conditional write.
         public let etag: String
-        /// How many other versions live.
+        /// The number of concurrent versions beside this one.
         public let siblings: Int
         /// When the key expires by its writer's clock, in RFC 3339; nil if it is permanent.
         public let expires: String?
 
-        /// What the bytes say, where they are JSON.
+        /// Decodes the body as JSON.
         public func decoded<Content: Decodable>(as type: Content.Type) throws -> Content {
             try JSONDecoder().decode(type, from: Data(body))
         }
@@ -200,7 +199,7 @@ public struct NodeClient: Sendable {
             expires: answer.header("Mesh-Expires"))
     }
 
-    /// All live versions of a key, the shown one first.
+    /// All concurrent versions of a key, starting with the one that reads return.
     public func siblings(
         _ namespace: String, _ key: String, site: String? = nil
     ) async throws -> RecordsView {
@@ -237,11 +236,11 @@ public struct NodeClient: Sendable {
         return try await get(path)
     }
 
-    // MARK: Questions
+    // MARK: Queries
 
-    /// The records that filters find, as the API answers: JSON.
+    /// Returns the records that match URL filters, as raw JSON.
     ///
-    /// - Parameter parameters: those of the URL: `("price", "lt.4000")`, `("order", "price.desc")`.
+    /// - Parameter parameters: pairs such as `("price", "lt.4000")` and `("order", "price.desc")`.
     public func find(
         _ namespace: String, _ parameters: [(String, String)]
     ) async throws -> [UInt8] {
@@ -250,25 +249,25 @@ public struct NodeClient: Sendable {
         return try await connection.answer(Call(path: path)).body
     }
 
-    /// The answer to a question in JSON.
+    /// Runs a query that is given as JSON, and returns the raw JSON result.
     public func query(_ namespace: String, _ question: [UInt8]) async throws -> [UInt8] {
         let call = Call("POST", "/v1/query/\(Self.escape(namespace))", json: question)
         return try await connection.answer(call).body
     }
 
-    /// The rows that a SELECT gives over the fields of all indexes, as JSON or CSV.
+    /// Runs a SELECT over the indexed fields, and returns the rows as JSON or CSV.
     ///
-    /// - Parameter question: `{"sql":"SELECT …","params":[…]}`.
+    /// - Parameter request: `{"sql":"SELECT …","params":[…]}`.
     public func sql(_ question: [UInt8], asCSV: Bool = false) async throws -> [UInt8] {
         let type: String = asCSV ? "text/csv" : "application/json"
         return try await connection.answer(Call("POST", "/v1/sql", json: question, accept: type))
             .body
     }
 
-    /// By which fields records are found.
+    /// The definitions of all indexes.
     public func indexes() async throws -> IndexesView { try await get("/v1/indexes") }
 
-    /// Says by which fields those of a namespace are found; only a central node takes it.
+    /// Defines a namespace's index. The node must be central.
     public func defineIndex(_ index: IndexView) async throws -> IndexesView {
         struct Definition: Encodable {
             let fields: [String]
@@ -283,7 +282,7 @@ public struct NodeClient: Sendable {
             body: Array(try MeshJSON.encode(body)))
     }
 
-    /// Takes the index of a namespace away.
+    /// Removes a namespace's index.
     public func removeIndex(of namespace: String) async throws {
         let path = "/v1/indexes/\(Self.escape(namespace))"
         _ = try await connection.answer(Call(method: "DELETE", path: path))
@@ -291,9 +290,9 @@ public struct NodeClient: Sendable {
 
     // MARK: Streams
 
-    /// Changes as they come, from a cursor on; ends when the connection does.
+    /// Streams the changes after a cursor until the connection ends.
     ///
-    /// The last checkpoint is where to go on, at this server or another of its site.
+    /// The last checkpoint resumes the feed on any server of the same site.
     public func changes(
         since cursor: String? = nil, namespace: String? = nil, follow: Bool = true
     ) async throws -> FeedLines {
@@ -303,7 +302,7 @@ public struct NodeClient: Sendable {
         return FeedLines(lines: try await lines(path))
     }
 
-    /// Some of the keys whose values contradict each other, after the `next` of an earlier answer.
+    /// A page of keys with conflicting values. Pass the previous page's `next` as `after`.
     public func conflicts(
         _ namespace: String? = nil, site: String? = nil, after: String? = nil
     ) async throws -> ConflictsView {
@@ -314,7 +313,7 @@ public struct NodeClient: Sendable {
         return try await get("/v1/conflicts?" + query.joined(separator: "&"))
     }
 
-    /// Everything of a namespace with its signatures, as lines of JSON.
+    /// Exports a namespace with its signatures, as lines of JSON.
     public func signedExport(_ namespace: String) async throws -> AnswerLines {
         try await lines("/v1/export/\(Self.escape(namespace))")
     }

@@ -2,12 +2,12 @@
 
 public import MeshAPI
 
-/// Content through a node's API.
+/// Publishing and inspecting content. A channel is a named series of signed releases of files.
 extension NodeClient {
     /// Every channel that the node knows of.
     public func content() async throws -> ContentView { try await get("/v1/content") }
 
-    /// The latest release of a channel as it was signed; nil where there is none.
+    /// The signed document of a channel's latest release; nil if there is none.
     public func latestRelease(_ channel: String) async throws -> [UInt8]? {
         do {
             return try await connection.answer(
@@ -18,7 +18,7 @@ extension NodeClient {
         }
     }
 
-    /// A release as it was signed; nil where the node has it not.
+    /// The signed document of a release; nil if the node does not have it.
     public func release(_ number: String, of channel: String) async throws -> [UInt8]? {
         do {
             let path = "/v1/content/releases/\(Self.escape(channel))/\(Self.escape(number))"
@@ -28,7 +28,7 @@ extension NodeClient {
         }
     }
 
-    /// A manifest that the node has; nil where it has not.
+    /// An encoded manifest; nil if the node does not have it.
     public func manifest(_ name: String) async throws -> [UInt8]? {
         do {
             return try await connection.answer(Call(path: "/v1/content/manifests/\(name)")).body
@@ -39,12 +39,12 @@ extension NodeClient {
 
     /// Begins a publication.
     ///
-    /// - Parameter body: the signed release after its length, then the manifest.
+    /// - Parameter body: the length-prefixed signed release, then the manifest.
     public func beginPublication(_ body: [UInt8]) async throws -> PublicationView {
         try await post("/v1/content/begin", body)
     }
 
-    /// Sends chunks for ranges of places.
+    /// Uploads the concatenated chunks at these indexes of the manifest.
     public func sendChunks(_ manifest: String, _ places: [Range<Int>], bytes: [UInt8])
         async throws
     {
@@ -53,23 +53,23 @@ extension NodeClient {
         _ = try await connection.answer(octets(path, bytes))
     }
 
-    /// Chunks that the node has, one after the other.
+    /// Downloads the concatenated chunks at these indexes of the manifest.
     public func chunks(_ manifest: String, _ places: Range<Int>) async throws -> [UInt8] {
         let path = "/v1/content/chunks/\(manifest)?places=\(places.lowerBound)-\(places.upperBound)"
         return try await connection.answer(Call(path: path)).body
     }
 
-    /// Ends a publication: the release goes out.
+    /// Completes a publication, which starts the release's distribution.
     public func commitPublication(_ signed: [UInt8]) async throws -> PublishedView {
         try await post("/v1/content/commit", signed)
     }
 
-    /// Goes back to the release before, with what was signed beforehand; only on the admin socket.
+    /// Restores the previous release with a rollback signed in advance. Needs the admin socket.
     public func rollBack(_ channel: String) async throws -> PublishedView {
         try await post("/v1/content/rollback/\(Self.escape(channel))", [])
     }
 
-    /// Has the node read all that it serves of a channel; only on the admin socket.
+    /// Checks the files that the node serves in a channel for corruption. Needs the admin socket.
     public func verifyContent(_ channel: String) async throws -> VerifyView {
         try await post("/v1/content/verify/\(Self.escape(channel))", [])
     }

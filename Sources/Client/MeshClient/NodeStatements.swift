@@ -2,14 +2,14 @@
 
 public import MeshAPI
 
-/// Statements with names, and the schemas of namespaces.
+/// Saved SQL statements, and the schemas of namespaces.
 extension NodeClient {
-    /// The statements that may be run.
+    /// The saved statements that this client may run.
     public func statements() async throws -> StatementsView { try await get("/v1/statements") }
 
-    /// The rows of a statement, as JSON or CSV.
+    /// Runs a saved statement, and returns its rows as JSON or CSV.
     ///
-    /// - Parameter values: what its parameters are to be.
+    /// - Parameter values: the names and values of its parameters.
     public func run(
         statement name: String, _ values: [(String, String)], asCSV: Bool = false
     ) async throws -> [UInt8] {
@@ -23,7 +23,7 @@ extension NodeClient {
         return "/v1/statements/\(escape(name))" + (all.isEmpty ? "" : "?\(all)")
     }
 
-    /// Writes a statement for others; only a central node takes it.
+    /// Saves a statement. The node must be central.
     public func define(_ statement: StatementView) async throws {
         struct Definition: Encodable {
             let sql: String
@@ -33,22 +33,22 @@ extension NodeClient {
         try await put("/v1/statements/\(Self.escape(statement.name))", try MeshJSON.encode(body))
     }
 
-    /// Takes a statement away.
+    /// Removes a saved statement.
     public func remove(statement name: String) async throws {
         try await delete("/v1/statements/\(Self.escape(name))")
     }
 
-    /// What the values of a namespace have to be, as JSON Schema.
+    /// The JSON Schema that a namespace's values must match.
     public func schema(of namespace: String) async throws -> [UInt8] {
         try await connection.answer(Call(path: "/v1/schemas/\(Self.escape(namespace))")).body
     }
 
-    /// Says what they have to be; only a central node takes it.
+    /// Sets a namespace's JSON Schema. The node must be central.
     public func define(schema: [UInt8], of namespace: String) async throws {
         try await put("/v1/schemas/\(Self.escape(namespace))", schema)
     }
 
-    /// Takes a schema away.
+    /// Removes a namespace's schema.
     public func removeSchema(of namespace: String) async throws {
         try await delete("/v1/schemas/\(Self.escape(namespace))")
     }

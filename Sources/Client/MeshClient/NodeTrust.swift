@@ -2,7 +2,7 @@
 
 public import MeshAPI
 
-/// Revocations through a node's API.
+/// Certificates, approvals, revocations and key rotation.
 extension NodeClient {
     /// Every revocation that the node holds.
     public func revocations() async throws -> RevocationsView { try await get("/v1/revocations") }
@@ -17,10 +17,9 @@ extension NodeClient {
         try await get("/v1/certificates")
     }
 
-    /// What revoking a server would mean.
+    /// Previews the revocation of a server.
     ///
-    /// - Parameter since: nothing stamped at this time or later would stand, in milliseconds since
-    ///   1970.
+    /// - Parameter since: writes from this time on would be void, in milliseconds since 1970.
     public func revocationPlan(
         _ subject: String, since: UInt64? = nil
     ) async throws -> RevocationPlanView {
@@ -28,43 +27,43 @@ extension NodeClient {
         return try await get("/v1/revocations/\(Self.escape(subject))\(query)")
     }
 
-    /// Brings a signed revocation in.
+    /// Submits a signed revocation.
     public func revoke(_ document: [UInt8]) async throws -> RevokedView {
         try await submit(document, "POST", to: "/v1/revocations")
     }
 
-    /// The boxes that called the node and wait to be approved.
+    /// The hosts that have connected to the node and await approval.
     public func enrolments() async throws -> EnrolmentsView { try await get("/v1/enrolments") }
 
-    /// Brings an approved certificate in.
+    /// Submits an approved certificate.
     public func approve(_ certificate: [UInt8]) async throws -> EnrolledView {
         try await submit(certificate, "POST", to: "/v1/enrolments")
     }
 
-    /// Allows that a locked server gets its key from the node; only over the admin socket.
+    /// Lets a locked server fetch its escrowed storage key from the node. Needs the admin socket.
     ///
-    /// - Parameter host: where it calls from, needed where it calls from several.
+    /// - Parameter host: the address from which it connects; required if there are several.
     public func unlock(_ subject: String, from host: String? = nil) async throws -> UnlockView {
         let query = host.map { "?from=\(Self.escape($0))" } ?? ""
         let call = Call(method: "POST", path: "/v1/unlock/\(Self.escape(subject))\(query)")
         return try Self.decode(try await connection.answer(call))
     }
 
-    /// The root document that holds at the node.
+    /// The node's current root document.
     public func root() async throws -> RootView { try await get("/v1/root") }
 
-    /// Like `root` or `bring(root:)`, but the response may lack the retained signatures.
+    /// Like `root` or `submit(root:)`, but the response may lack the retained signatures.
     package func minimalRoot(submitting body: [UInt8] = []) async throws -> RootView {
         let minimal: [(String, String)] = [("Prefer", "return=minimal")]
         return try await submit(body, body.isEmpty ? "GET" : "PUT", to: "/v1/root", with: minimal)
     }
 
-    /// Brings a further version of the root document in.
+    /// Submits a new version of the root document.
     public func bring(root document: [UInt8]) async throws -> RootView {
         try await submit(document, "PUT", to: "/v1/root")
     }
 
-    /// Brings a change of the mesh's secret in; only over the admin socket.
+    /// Submits a rotation of the mesh secret. Needs the admin socket.
     public func bring(secret document: [UInt8]) async throws -> SecretView {
         try await submit(document, "PUT", to: "/v1/secret")
     }

@@ -9,19 +9,19 @@ public import MeshAPI
 #endif
 
 extension NodeClient {
-    /// What a write asks for besides itself.
+    /// The conditions, durability and other options of a write.
     public struct WriteOptions: Sendable {
-        /// The site whose part is meant, where it is not the node's own.
+        /// The site to write to, if it is not the node's own.
         public var site: String?
-        /// The state that the key must have.
+        /// The ETag that the key must have.
         public var ifMatch: String?
         /// Whether the key must hold no value.
         public var ifAbsent = false
-        /// Where it is to be durable: `local`, `site:K` or `central`.
+        /// The required durability: `local`, `site:K` or `central`.
         public var ack: String?
         /// How long to wait for that, such as `500ms` or `2s`.
         public var wait: String?
-        /// A name under which a retry finds the first answer and writes nothing.
+        /// A retry with the same key returns the first response and writes nothing.
         public var idempotencyKey: String?
         /// Marks the write in the change feed, so that a connector can skip its own writes.
         public var origin: String?
@@ -32,12 +32,12 @@ extension NodeClient {
         /// Whether an earlier attempt got no definite response. `SiteClient` tracks this.
         public var isRetry: Bool = false
 
-        /// Asks for nothing more.
+        /// Creates the default options.
         public init() {}
     }
 
-    /// Writes a key; returns when the write is durable on the node, and where more is asked for
-    /// once that is reached or the wait is over.
+    /// Writes a key. It returns once the write is durable on the node, and `options.ack` is reached
+    /// or `options.wait` has passed.
     public func put(
         _ namespace: String, _ key: String, body: [UInt8], contentType: String,
         options: WriteOptions = WriteOptions()
@@ -53,7 +53,7 @@ extension NodeClient {
         options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
         let encoder = JSONEncoder()
-        // A retry has to bring the same bytes.
+        // A retry must send identical bytes.
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         return try await put(
             namespace, key, body: Array(encoder.encode(value)), contentType: "application/json",
@@ -69,10 +69,10 @@ extension NodeClient {
             options: options)
     }
 
-    /// Adds to a counter; where the options have no name for it, one is made.
+    /// Adds to a counter. It generates an idempotency key if the options have none.
     ///
-    /// - Parameter hasFloor: whether it is refused (`floor`) where it would take more than is left,
-    ///   also by what servers take that are cut off.
+    /// - Parameter hasFloor: whether to fail with `floor` if the counter could become negative,
+    ///   allowing for concurrent decrements on unreachable servers.
     public func increment(
         _ namespace: String, _ key: String, by amount: Int64, hasFloor: Bool = false,
         options: WriteOptions = WriteOptions()
@@ -89,7 +89,7 @@ extension NodeClient {
             type: "application/json", options: options)
     }
 
-    /// Changes fields of an object as a merge patch says.
+    /// Applies a JSON merge patch to an object.
     public func patch(
         _ namespace: String, _ key: String, patch: [UInt8],
         options: WriteOptions = WriteOptions()
@@ -115,9 +115,9 @@ extension NodeClient {
         return try Self.decode(try await connection.answer(call))
     }
 
-    /// Several writes that stand or fall together.
+    /// Writes a batch atomically.
     ///
-    /// - Parameter idempotencyKey: under it a retry finds the first answer and writes nothing.
+    /// - Parameter idempotencyKey: makes a retry return the first response and write nothing.
     public func batch(_ batch: BatchRequest, idempotencyKey: String? = nil) async throws
         -> WriteView
     {
@@ -133,8 +133,7 @@ extension NodeClient {
             body: Array(try MeshJSON.encode(batch)), type: "application/json", options: options)
     }
 
-    /// Takes a batch whose JSON is written already; says nothing of its writes but that they are
-    /// durable.
+    /// Writes a batch that is already encoded. It returns once that is durable, without results.
     public func batch(json: [UInt8], idempotencyKey: String) async throws {
         try await batch(json: json, optionalKey: idempotencyKey)
     }

@@ -2,7 +2,7 @@
 
 public import MeshAPI
 
-/// Shows and releases the rights to bounded counters.
+/// Shows and releases rights: the shares of a bounded counter that each server may subtract.
 public struct RightsClient: Sendable {
     private let node: NodeClient
 

@@ -8,16 +8,17 @@ public import MeshAPI
     internal import Foundation
 #endif
 
-/// The servers of a site as one: a program has its answer as long as any of them gives one.
+/// A client that fails over between the servers of a site.
 ///
-/// It begins with the addresses that it is given, hears of the others from any server, and asks
-/// first who answered last.
+/// It starts with the given URLs and discovers the other servers from any that responds. It tries
+/// the last successful server first, and repeats failed rounds with exponential backoff. All
+/// attempts of a write share one idempotency key, so the write takes effect once.
 public actor SiteClient {
-    /// For so long one server is waited for before the next is asked.
+    /// The default time to wait for one server before trying the next.
     private static let patience = Duration.seconds(3)
-    /// For so long a feed may be silent: a server says something every 15 s.
+    /// How long a feed may be silent. Servers send a heartbeat every 15 seconds.
     private static let silence = Duration.seconds(40)
-    /// How often it is asked which servers there are.
+    /// How often the list of servers is refreshed.
     private static let interval = Duration.seconds(30)
     private static let serversMax = 64
 
@@ -25,20 +26,18 @@ public actor SiteClient {
     private let token: String?
     private let authority: String?
     private let pool = ConnectionPool()
-    /// A token that was given for encrypted connections goes over no other.
+    /// Whether all given URLs use HTTPS. The token is then never sent to a discovered HTTP URL.
     private let isEncrypted: Bool
-    /// The one that is asked first first.
+    /// In order of preference.
     private var urls: [String]
     private var looked: ContinuousClock.Instant?
 
-    /// Nothing is opened yet.
+    /// Creates a client without connecting.
     ///
     /// - Parameters:
-    ///   - urls: where the site's servers are reached, `http://HOST:PORT` or `https://HOST:PORT`;
-    ///     one is enough.
-    ///   - token: of an app of the site.
-    ///   - authority: a file in PEM, whose certificates are believed; nil for those that the host
-    ///     knows.
+    ///   - urls: at least one server, as `http://HOST:PORT` or `https://HOST:PORT`.
+    ///   - token: an access token of the site.
+    ///   - authority: a PEM file of trusted CAs; nil uses the system's.
     /// - Throws: `ClientError.badURL`.
     public init(_ urls: [String], token: String?, authority: String? = nil) throws {
         try self.init(urls, token: token, authority: authority, patience: Self.patience)
@@ -51,19 +50,20 @@ public actor SiteClient {
         if let wrong = urls.first(where: { Endpoint(url: $0, token: nil) == nil }) {
             throw ClientError.badURL(wrong)
         }
-        precondition(!urls.isEmpty, "a client has to begin somewhere")
+        precondition(!urls.isEmpty, "at least one URL is required")
         (self.urls, self.token, self.authority) = (urls, token, authority)
         self.patience = patience
         isEncrypted = urls.allSatisfy { $0.hasPrefix("https:") }
     }
 
-    /// Has a server do something; where that one does not answer, or can not now, the next one.
+    /// Runs `work` on one server, and on the next if that is unreachable or temporarily
+    /// unavailable.
     ///
-    /// Whatever is written in one call has one name at all servers, so that it counts once: write
-    /// once in a call, by `batch` where it is more.
+    /// All writes in one call share an idempotency key. Write only once per call, and use `batch`
+    /// for several records.
     ///
-    /// - Parameter limit: after so long it is given up; the last failure is thrown. A write may
-    ///   have taken effect even so, which `write` reports.
+    /// - Parameter limit: the total time, after which the last failure is thrown. A write may have
+    ///   taken effect even so, which `write` reports.
     public func ask<Answer: Sendable>(
         within limit: Duration = .seconds(10),
         _ work: @Sendable (NodeClient) async throws -> Answer
@@ -72,7 +72,7 @@ public actor SiteClient {
             WriteAttempts(), within: limit, judge: { Verdict($0) }, work)
     }
 
-    /// Makes one write or batch with failover, and tells a refusal from an unknown outcome.
+    /// Makes one write or batch with failover, and distinguishes a refusal from an unknown outcome.
     ///
     /// - Parameter key: that of an `OutcomeUnknown`, or any other that may have been sent before.
     /// - Throws: `OutcomeUnknown` if the write may have taken effect. After any other error, it has
@@ -107,11 +107,12 @@ public actor SiteClient {
         while true {
             var failure: any Error = ClientError.unreachable("no server was tried")
             var mayChange = false
-            // An older release's refusal stands unless another server may yet accept the request.
+            // An older release's refusal is final unless another server may yet accept the request.
             var outdated: Problem?
             var mayBeOverruled: Bool = false
             for url in urls where ContinuousClock.now < end {
-                // Of what is left of the time, so that a host without power does not take it all.
+                // Use at most half of the remaining time, so that a dead host cannot consume it
+                // all.
                 let patience = min(self.patience, (end - ContinuousClock.now) / 2)
                 guard let client = client(url, patience, name: name, attempts: attempts) else {
                     continue
@@ -145,26 +146,25 @@ public actor SiteClient {
         }
     }
 
-    /// Changes as they come, whatever becomes of a server: another goes on.
+    /// Streams changes, and resumes on another server if one fails.
     ///
-    /// What was told since the last checkpoint is told again then.
+    /// After a failover, the changes since the last checkpoint are delivered again.
     ///
-    /// - Parameter cursor: of a list or a checkpoint, or `now`; without one, all that is there
-    ///   comes
-    ///   first.
+    /// - Parameter cursor: the cursor of a list or a checkpoint, or `now`. Without one, the feed
+    ///   starts with all current records.
     public nonisolated func changes(since cursor: String? = nil, namespace: String? = nil)
         -> SiteFeed
     {
         SiteFeed(site: self, cursor: cursor, namespace: namespace)
     }
 
-    /// What a failure says of other servers.
+    /// Whether and where a failed request is worth retrying.
     enum Verdict {
-        /// None would do it.
+        /// Every server would refuse it.
         case final
-        /// Another may know what this one has not heard of yet: a token, a namespace.
+        /// Another server may already have what this one lacks, such as a token or a namespace.
         case elsewhere
-        /// Another may do it, or this one later.
+        /// The failure is temporary, so any server may succeed later.
         case later
 
         init(_ error: any Error) {
@@ -186,10 +186,10 @@ public actor SiteClient {
         }
     }
 
-    /// Probes and discovery allow for a slow link, but do not share a caller's hurry.
+    /// Probes and discovery follow a longer timeout, as for a slow link, but not a shorter one.
     private var backgroundPatience: Duration { max(patience, Self.patience) }
 
-    /// Who is asked first for a feed.
+    /// The preferred server, with a client whose timeout suits a feed.
     func first() -> (url: String, client: NodeClient)? {
         urls.lazy.compactMap { url in
             self.client(url, Self.silence, name: nil).map { (url, $0) }
@@ -209,7 +209,7 @@ public actor SiteClient {
         return server
     }
 
-    /// Asks a server last from now on.
+    /// Moves a server to the end of the order of preference.
     func passOver(_ url: String) {
         guard let place = urls.firstIndex(of: url) else { return }
         urls.append(urls.remove(at: place))
@@ -223,7 +223,7 @@ public actor SiteClient {
         }
     }
 
-    /// Asks a server first from now on, and now and then which others there are.
+    /// Makes a server the preferred one, and refreshes the list of servers if that is due.
     func answered(_ url: String) {
         if let place = urls.firstIndex(of: url) { urls.insert(urls.remove(at: place), at: 0) }
         if let looked, ContinuousClock.now < looked + Self.interval { return }
@@ -231,7 +231,7 @@ public actor SiteClient {
         guard let client = client(url, backgroundPatience, name: nil) else { return }
         Task {
             guard let found = try? await client.servers() else {
-                // Whoever knows one server alone needs the others: the next answer asks again.
+                // Failover depends on the list, so try again after the next success.
                 return looked = nil
             }
             learn(found)
@@ -242,81 +242,6 @@ public actor SiteClient {
         for url in site.servers.flatMap(\.urls)
         where !urls.contains(url) && urls.count < Self.serversMax {
             if !isEncrypted || url.hasPrefix("https:") { urls.append(url) }
-        }
-    }
-}
-
-/// The changes of a site, from whichever server tells them.
-public struct SiteFeed: AsyncSequence, Sendable {
-    let site: SiteClient
-    let cursor: String?
-    let namespace: String?
-
-    /// Begins to follow.
-    public func makeAsyncIterator() -> Iterator {
-        Iterator(site: site, namespace: namespace, cursor: cursor)
-    }
-
-    /// A follower.
-    public struct Iterator: AsyncIteratorProtocol {
-        /// For so long other servers may still receive what this follower was told.
-        private static let patience = Duration.seconds(10)
-
-        private let site: SiteClient
-        private let namespace: String?
-        /// From where the next server goes on.
-        private var cursor: String?
-        private var server: (url: String, lines: FeedLines.Iterator)?
-        private var refused: ContinuousClock.Instant?
-
-        init(site: SiteClient, namespace: String?, cursor: String?) {
-            (self.site, self.namespace, self.cursor) = (site, namespace, cursor)
-        }
-
-        /// The next change or checkpoint; never nil.
-        ///
-        /// - Throws: `Problem`; with the code `cursor_gone` no server can go on from there: list,
-        ///   and follow from the list's cursor.
-        public mutating func next(isolation: isolated (any Actor)?) async throws -> FeedLine? {
-            while true {
-                do {
-                    if let line = try await line(isolation) {
-                        refused = nil
-                        if case .checkpoint(let place) = line {
-                            cursor = place
-                            // A feed can last for months, and servers come and go.
-                            if let url = server?.url { await site.answered(url) }
-                        }
-                        return line
-                    }
-                } catch {
-                    switch SiteClient.Verdict(error) {
-                    case .final: throw error
-                    case .later: break
-                    case .elsewhere:
-                        let first = refused ?? ContinuousClock.now
-                        refused = first
-                        guard ContinuousClock.now < first + Self.patience else { throw error }
-                    }
-                }
-                if let url = server?.url { await site.passOver(url) }
-                server = nil
-                try await Task.sleep(for: .milliseconds(200))
-            }
-        }
-
-        private mutating func line(_ isolation: isolated (any Actor)?) async throws -> FeedLine? {
-            if server == nil, let (url, client) = await site.firstWithProbe() {
-                // Last next time, unless it says something.
-                await site.passOver(url)
-                let lines = try await client.changes(since: cursor, namespace: namespace)
-                var iterator = lines.makeAsyncIterator()
-                guard let line = try await iterator.next(isolation: isolation) else { return nil }
-                await site.answered(url)
-                server = (url, iterator)
-                return line
-            }
-            return try await server?.lines.next(isolation: isolation)
         }
     }
 }

@@ -10,9 +10,9 @@ internal import Synchronization
     internal import Foundation
 #endif
 
-/// Keeps a server from sending more than its reader takes.
+/// Applies backpressure: it stops reading from a connection while the consumer is behind.
 final class Flow: Sendable {
-    /// So much may wait for the reader before no more is read from the connection.
+    /// Reading pauses while more than this is buffered.
     private static let bytesMax = 1 << 20
 
     private struct State {
@@ -23,19 +23,17 @@ final class Flow: Sendable {
 
     private let state = Mutex(State())
 
-    /// Holds a connection back from now on.
     func begin(_ channel: any Channel) { state.withLock { $0.channel = channel } }
 
-    /// Whether more is read from the connection.
+    /// False while reading is paused.
     var isOpen: Bool { state.withLock(\.isOpen) }
 
-    /// Notes bytes that have come; on the channel's event loop.
+    /// Call this on the channel's event loop.
     func came(_ count: Int) {
         state.withLock { $0.waiting += count }
         update()
     }
 
-    /// Notes bytes that the reader has taken.
     func took(_ count: Int) {
         let held = state.withLock { state in
             state.waiting -= count
@@ -54,7 +52,7 @@ final class Flow: Sendable {
     }
 }
 
-/// The parts of an answer as they come.
+/// The head and the body pieces of a streamed response.
 struct AnswerParts: AsyncSequence, Sendable {
     let stream: AsyncThrowingStream<HTTPConnection.Part, any Error>
     let flow: Flow
@@ -79,7 +77,7 @@ struct AnswerParts: AsyncSequence, Sendable {
                 return part
             }
             guard let part = try await parts.next(isolation: isolation) else {
-                // What ends because nobody wants it any more is not whole.
+                // A stream that ends by cancellation must not look complete.
                 try Task.checkCancellation()
                 return nil
             }
@@ -89,24 +87,24 @@ struct AnswerParts: AsyncSequence, Sendable {
     }
 }
 
-/// The lines of an answer as they come.
+/// The lines of a streamed response.
 public struct AnswerLines: AsyncSequence, Sendable {
     let parts: AnswerParts
 
-    /// Begins to read.
+    /// Starts reading the response.
     public func makeAsyncIterator() -> Iterator { Iterator(parts: parts.makeAsyncIterator()) }
 
-    /// A reader.
+    /// Reads the lines.
     public struct Iterator: AsyncIteratorProtocol {
         var parts: AnswerParts.Iterator
-        /// Whole lines that were not asked for yet.
+        /// Complete lines that have not been returned yet.
         private var lines: ArraySlice<ArraySlice<UInt8>> = []
         private var rest: [UInt8] = []
         private var failure: Int?
 
         init(parts: AnswerParts.Iterator) { self.parts = parts }
 
-        /// The next line, without its end; nil after the last.
+        /// Returns the next line without its line feed, or nil after the last.
         public mutating func next(isolation: isolated (any Actor)?) async throws -> [UInt8]? {
             while true {
                 if let line = lines.popFirst() { return Array(line) }
@@ -136,21 +134,21 @@ public struct AnswerLines: AsyncSequence, Sendable {
     }
 }
 
-/// Changes and checkpoints as a server tells them.
+/// The changes and checkpoints of one server's feed.
 public struct FeedLines: AsyncSequence, Sendable {
     let lines: AnswerLines
 
-    /// Begins to follow.
+    /// Starts reading the feed.
     public func makeAsyncIterator() -> Iterator { Iterator(lines: lines.makeAsyncIterator()) }
 
-    /// A follower.
+    /// Reads the feed.
     public struct Iterator: AsyncIteratorProtocol {
         var lines: AnswerLines.Iterator
 
         /// The next change or checkpoint; nil once the connection has ended.
         public mutating func next(isolation: isolated (any Actor)?) async throws -> FeedLine? {
             while let line = try await lines.next(isolation: isolation) {
-                // An empty one says that the server is there.
+                // An empty line is a heartbeat.
                 if !line.isEmpty { return try MeshJSON.decode(FeedLine.self, from: Data(line)) }
             }
             return nil

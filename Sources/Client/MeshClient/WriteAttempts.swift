@@ -27,7 +27,7 @@ final class WriteAttempts: Sendable {
         var isUndecided: Bool = false
     }
 
-    /// The only default key for a write that its caller marks as a retry. A new one counts twice.
+    /// The caller's key, which is the only safe default for a retry. A new key would write twice.
     let repeatedKey: String?
     private let state: Mutex<State>
 

@@ -4,9 +4,9 @@ import Testing
 
 @testable import MeshCLI
 
-@Suite struct `The count of keys that stand in a file twice` {
+@Suite struct `The count of duplicate keys in an imported file` {
     @Test(arguments: [0, 5000, 300_000])
-    func `is right for files that memory holds, and for others`(rows: Int) throws {
+    func `is correct whether or not the keys fit in memory`(rows: Int) throws {
         var count = KeyCount()
         for row in 0..<rows { count.add(Array("key \(row)".utf8)) }
         for row in stride(from: 0, to: rows, by: 100) { count.add(Array("key \(row)".utf8)) }

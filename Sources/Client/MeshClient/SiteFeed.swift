@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import MeshAPI
+
+/// The change feed of a site, with failover between its servers.
+public struct SiteFeed: AsyncSequence, Sendable {
+    let site: SiteClient
+    let cursor: String?
+    let namespace: String?
+
+    /// Starts reading the feed.
+    public func makeAsyncIterator() -> Iterator {
+        Iterator(site: site, namespace: namespace, cursor: cursor)
+    }
+
+    /// Reads the feed.
+    public struct Iterator: AsyncIteratorProtocol {
+        /// How long to retry refusals, because other servers may still be catching up to the
+        /// cursor.
+        private static let patience = Duration.seconds(10)
+
+        private let site: SiteClient
+        private let namespace: String?
+        /// The last checkpoint, from which the next server resumes.
+        private var cursor: String?
+        private var server: (url: String, lines: FeedLines.Iterator)?
+        private var refused: ContinuousClock.Instant?
+
+        init(site: SiteClient, namespace: String?, cursor: String?) {
+            (self.site, self.namespace, self.cursor) = (site, namespace, cursor)
+        }
+
+        /// Returns the next change or checkpoint, and never nil.
+        ///
+        /// - Throws: a `Problem`. After `cursor_gone`, no server can resume the feed: list the
+        ///   records again and continue from the list's cursor.
+        public mutating func next(isolation: isolated (any Actor)?) async throws -> FeedLine? {
+            while true {
+                do {
+                    if let line = try await line(isolation) {
+                        refused = nil
+                        if case .checkpoint(let place) = line {
+                            cursor = place
+                            // A feed can last for months, so keep the list of servers fresh.
+                            if let url = server?.url { await site.answered(url) }
+                        }
+                        return line
+                    }
+                } catch {
+                    switch SiteClient.Verdict(error) {
+                    case .final: throw error
+                    case .later: break
+                    case .elsewhere:
+                        let first = refused ?? ContinuousClock.now
+                        refused = first
+                        guard ContinuousClock.now < first + Self.patience else { throw error }
+                    }
+                }
+                if let url = server?.url { await site.passOver(url) }
+                server = nil
+                try await Task.sleep(for: .milliseconds(200))
+            }
+        }
+
+        private mutating func line(_ isolation: isolated (any Actor)?) async throws -> FeedLine? {
+            if server == nil, let (url, client) = await site.firstWithProbe() {
+                // Demote the server in advance. Its first line promotes it again.
+                await site.passOver(url)
+                let lines = try await client.changes(since: cursor, namespace: namespace)
+                var iterator = lines.makeAsyncIterator()
+                guard let line = try await iterator.next(isolation: isolation) else { return nil }
+                await site.answered(url)
+                server = (url, iterator)
+                return line
+            }
+            return try await server?.lines.next(isolation: isolation)
+        }
+    }
+}
