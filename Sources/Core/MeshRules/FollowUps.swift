@@ -30,7 +30,7 @@ struct FollowUps {
     private var changedLineages: Set<FamilyName> = []
     private var truncatedLogs: Set<LogName> = []
     private var rewrites: [Rewrite] = []
-    /// Logs that may be sealed and empty.
+    /// Logs that may now be empty and covered by a lineage summary.
     private var removalCandidates: Set<LogName> = []
 
     init(retries: RetryRepair = RetryRepair()) { self.retries = retries }
@@ -128,7 +128,7 @@ struct FollowUps {
 }
 
 extension Workspace {
-    /// Makes a commit the last of its log. After a seal, any log of the same node may be spent.
+    /// Makes a commit the last of its log. A lineage summary may make the node's logs removable.
     mutating func moveHead(
         to header: CommitHeader, _ signature: Signature, in mesh: MeshID, followUps: inout FollowUps
     ) {

@@ -6,41 +6,38 @@ package import MeshReplication
 
 /// A header with its author's signature.
 package struct SignedHeader: Sendable {
-    /// The header.
     package let header: CommitHeader
-    /// The signature over it.
     package let signature: Signature
 
-    /// Joins the two.
     package init(_ header: CommitHeader, _ signature: Signature) {
         self.header = header
         self.signature = signature
     }
 }
 
-/// The end of a log as far as it is known, and how it began.
+/// What this node knows about a log as a whole: its end, its lineage, and any fork or corruption.
 package struct LogHead: Hashable, Sendable {
-    /// Every sequence up to this one is known: it lives here, or was superseded.
+    /// Every record up to this sequence number is either live here or known to be superseded.
     package var frontier: UInt64
-    /// The identity of the last commit; zero before the first.
+    /// The hash of the last commit; zero before the first.
     package var id: Digest
-    /// What the life inherited when it began.
+    /// How much of the node's earlier logs this writer generation had seen when it began.
     package var inherits: [Inheritance]
     /// Whether the first commit can be read. If not, `inherits` is unknown.
     package var hasBeginning = true
-    /// What headers show that are kept as evidence; nil where none is kept.
+    /// Nil if no headers are stored as evidence.
     package var shown: Shown?
-    /// The first place whose record has rotted or is to be proven again; nil if there is none.
+    /// The first sequence number whose record or commit is corrupt and has to be refetched.
     package var firstHole: UInt64?
 
-    /// What headers of one log show, whose records may be lost or still to come.
+    /// What signed headers prove about a log, even if their records are lost or yet to arrive.
     package struct Shown: Hashable, Sendable {
-        /// From which place on two machines wrote; nil where no two headers contradict each other.
+        /// The first sequence number of any two headers that contradict each other.
         package var forksAt: UInt64?
-        /// The furthest place that the author wrote.
+        /// The highest sequence number that the author has signed.
         package var through: UInt64
 
-        /// What headers show together; nil if there are none.
+        /// Returns nil if there are no headers.
         package init?(_ headers: [CommitHeader], in mesh: MeshID) {
             guard let through = headers.map(\.last).max() else { return nil }
             self.through = through
@@ -52,19 +49,19 @@ package struct LogHead: Hashable, Sendable {
         }
     }
 
-    /// From which place on two machines are known to have written; nil where none is.
+    /// The sequence number from which the log is known to have two branches, if any.
     package var forksAt: UInt64? { shown?.forksAt }
 
-    /// Whether all of it is taken to have been seen by whoever holds it.
+    /// Whether this node counts as having seen every record up to the frontier.
     package var isWhole: Bool { forksAt == nil && firstHole == nil }
 
-    /// How far the author is known to have written, though what stood there may have been lost.
+    /// How far the author is known to have written, even if those records are not here.
     package var provenTo: UInt64 { max(frontier, shown?.through ?? 0) }
 
     /// A log of which nothing is known.
     package static let none = LogHead(frontier: 0, id: .zero, inherits: [])
 
-    /// The log once it ends with a commit: what is known of its forks and holes stays.
+    /// Returns the head moved to a commit. Known forks and holes are preserved.
     func ending(with header: CommitHeader, in mesh: MeshID) -> LogHead {
         var head = self
         head.frontier = header.last
@@ -73,7 +70,6 @@ package struct LogHead: Hashable, Sendable {
         return head
     }
 
-    /// Notes what more headers show.
     mutating func show(_ news: Shown) {
         guard let known = shown else { return shown = news }
         let places = [known.forksAt, news.forksAt].compactMap(\.self)
@@ -81,7 +77,6 @@ package struct LogHead: Hashable, Sendable {
         shown?.through = max(known.through, news.through)
     }
 
-    /// Describes a log.
     package init(
         frontier: UInt64, id: Digest, inherits: [Inheritance], shown: Shown? = nil,
         firstHole: UInt64? = nil

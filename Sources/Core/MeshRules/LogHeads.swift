@@ -19,7 +19,6 @@ package struct LogHeads: Sendable {
         return all
     }
 
-    /// The head of one generation's log.
     package subscript(life: Life) -> LogHead? {
         get { latest?.life == life ? latest?.head : others[life] }
         set {

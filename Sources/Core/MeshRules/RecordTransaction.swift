@@ -5,16 +5,20 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshTrust
 
-/// Runs a batch of jobs as a state machine: facts come in, changes and results go out.
+/// The rules for writing and replicating records, as a state machine that runs a batch of jobs.
 ///
-/// A store reads what `begin` asks for, passes it to `resume`, and follows each `Step`, all in one
-/// database transaction. The rules read no database, clock or random source, so all stores behave
-/// alike. A job that is refused writes no record.
+/// A store reads what `begin` asks for, passes it to `resume`, and follows each `TransactionStep`,
+/// all in one database transaction. The rules read no database, clock or random source, so all
+/// stores behave alike. A job that is refused writes no record.
+///
+/// Each node appends signed commits to its own log in each scope. Records carry version vectors,
+/// and one is *live* until another supersedes it. Whenever the node could reuse a sequence number,
+/// as after a restore, it begins a new *writer generation* with new logs.
 ///
 /// This type only dispatches. `RequestWriter` applies a client's request and `CommitIngester` a
 /// peer's message. They read and change the `Workspace`, and leave `FollowUps` for later phases.
 package struct RecordTransaction: Sendable {
-    /// What waits for the next facts. The phases run in this order, and only if they have work.
+    /// The work that waits for the next reads. Phases run in this order, and only if needed.
     private indirect enum Phase {
         case runningJobs
         case rewritingUnproven(UnprovenRewrite)
@@ -110,7 +114,7 @@ package struct RecordTransaction: Sendable {
         return needs
     }
 
-    /// Continues with the facts that the store has read.
+    /// Continues with the results of the last read set.
     package mutating func resume(_ facts: Facts) -> Step {
         work.absorb(facts)
         switch phase {
@@ -149,7 +153,7 @@ package struct RecordTransaction: Sendable {
 
     // MARK: Jobs
 
-    /// Begins a new generation if writing on in the initial one could reuse a sequence number.
+    /// Begins a new generation if continuing the initial one could reuse a sequence number.
     private mutating func checkGeneration() {
         if Quarantine(work.damage).hitsLogHead(of: writer.author.initial) {
             writer.author.leaveInitialGeneration(in: &work)
@@ -261,7 +265,7 @@ package struct RecordTransaction: Sendable {
         return wait(.restoring(job), job.needs)
     }
 
-    /// Reconciles retries and removes spent logs, each of which may wait and return here.
+    /// Reconciles retries and removes empty logs, each of which may wait for reads and return here.
     private mutating func finish() -> Step {
         writer.signDrafts(in: &work)
         if !followUps.retries.isIdle {

@@ -5,14 +5,14 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshTrust
 
-/// What the rules have derived from records, which each transaction of a store passes to the next.
+/// Decoded policies and counter sums, which each transaction of a store passes to the next.
 ///
-/// An entry names the hashes of its records, and counts only while a transaction's facts show the
-/// same. So nothing ever has to be invalidated, and an empty cache gives the same results.
+/// An entry holds the hashes of its source records, and is used only if the transaction has read
+/// the same ones. So nothing has to be invalidated, and an empty cache gives the same results.
 package struct RuleCache: Sendable {
     /// The policies of a namespace, with the one for new writes first.
     final class Policies: Sendable {
-        /// Nil for a namespace of the mesh itself.
+        /// Nil for a system namespace.
         let key: KeyName?
         let sources: [Digest]
         let documents: [PolicyDocument]
@@ -41,7 +41,6 @@ package struct RuleCache: Sendable {
     private var counters: [KeyName: CounterSummary] = [:]
     private var counterSize: Int = 0
 
-    /// An empty cache.
     package init() {}
 
     mutating func policies(

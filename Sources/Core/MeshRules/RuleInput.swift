@@ -5,28 +5,26 @@ package import MeshCrypto
 package import MeshReplication
 package import MeshTrust
 
-/// Whose rules these are: the node that writes.
+/// The identity and trust configuration of the node that runs a transaction.
 package struct RuleContext: Sendable {
-    /// What the mesh trusts.
+    /// The mesh's root of trust.
     package let root: RootDocument
-    /// The node's key.
     package let key: SigningKey
     /// The node's certificates, the newest first, with every group that it has belonged to.
     package let certificates: [Certificate]
-    /// The signed changes of groups.
+    /// The signed changes to the membership of groups.
     package let fleet: FleetState
-    /// How many of its lives make one lineage, 2 to 64. Peers need not agree on it.
+    /// How many writer generations form one lineage, from 2 to 64. Peers need not agree on it.
     package let lineageLives: Int
     /// The erasures that are in force.
     package var erasures: [Scope: ErasureSet] = [:]
     /// The policies that have dropped a namespace, even if no log holds them any more.
     package var drops: [String: PolicyDocument] = [:]
-    /// The values that stay purged although their lists are lost.
+    /// The records that stay purged although their purge lists are lost.
     package var barriers: [Scope: DotSet] = [:]
     /// The key under which this node encrypts its records at rest.
     let seal: StorageSeal?
 
-    /// Names a node.
     package init(
         root: RootDocument, key: SigningKey, certificates: [Certificate], lineageLives: Int,
         fleet: FleetState = FleetState(), seal: StorageSeal? = nil
@@ -49,22 +47,21 @@ package struct RuleContext: Sendable {
     }
 }
 
-/// What chance and the clock say at the beginning of a transaction.
+/// The clock readings, random values and carried-over state with which a transaction begins.
 package struct RuleInput: Sendable {
-    /// The life in which this node has written until now.
+    /// The current writer generation, which identifies the logs that this node appends to.
     package let life: Life
-    /// Lives in which this process wrote before it, and another machine may have too.
+    /// The generations in which this process wrote before. A clone may have written in them too.
     package let earlier: [Life]
-    /// Whether the clock has skipped, so that the machine may have been put back (`Pulse`).
+    /// If so, the machine may have been restored from a snapshot. See `ClockJumpDetector`.
     package let hasSkipped: Bool
     /// Whether positions of the feed are ahead of the clock, which was set back.
     package let isFeedAhead: Bool
-    /// A number that no life has had, and a name that no epoch has had, for the case that new ones
-    /// begin.
+    /// A fresh random generation, in case the transaction has to begin one.
     package let spareLife: Life
-    /// See `spareLife`.
+    /// A fresh random feed epoch, in case the transaction has to begin one.
     package let spareEpoch: [UInt8]
-    /// The last stamp that was given.
+    /// The last timestamp that was issued.
     package let stamp: HybridTime
     /// Milliseconds since 1970.
     package let wall: UInt64
@@ -76,17 +73,16 @@ package struct RuleInput: Sendable {
     package var isNewOrRestored: Bool = false
     /// Differs between a database and a copy of it, as far as the backend can tell them apart.
     package var copyID: UInt64 = 0
-    /// Whether this is the first transaction on a database that is behind the machine's start mark.
+    /// Whether this is the first transaction on a database that is older than its `StartMark`.
     package var wasRolledBack: Bool = false
     package var findings: Findings = Findings()
-    /// What the last transaction concluded.
+    /// Carried over from the last transaction.
     package var deferredClaims: DeferredClaims = DeferredClaims()
-    /// What the last transaction concluded, or the store held when it was opened.
+    /// Carried over from the last transaction, or loaded when the store was opened.
     package var historyGaps: HistoryGaps = HistoryGaps()
-    /// What the last transaction under the same root document concluded.
+    /// Carried over from the last transaction under the same root document.
     package var cache: RuleCache = RuleCache()
 
-    /// Names what is so.
     package init(
         life: Life, earlier: [Life], hasSkipped: Bool, isFeedAhead: Bool, spareLife: Life,
         spareEpoch: [UInt8],

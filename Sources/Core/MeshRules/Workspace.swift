@@ -5,10 +5,12 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshTrust
 
-/// What a transaction knows and what it has changed so far, each change also in what it knows.
+/// A transaction's view of the store: the data that it has read, and its pending changes.
+///
+/// Methods such as `insert` also update the loaded data, so that later jobs see earlier writes.
 struct Workspace {
     private var facts = Facts()
-    /// The records of logs that were asked for, as the changes so far leave them.
+    /// The loaded records by sequence number, with the pending changes applied.
     private var records: [LogName: [UInt64: (held: HeldVersion, isLive: Bool)]] = [:]
     private var lives: [Scope: ScopeLives] = [:]
     private var changes: [Change] = []
@@ -21,13 +23,12 @@ struct Workspace {
     private var shares: UndoShare.Finder = UndoShare.Finder()
     private var purgeLists: [KeyName: PurgeList] = [:]
 
-    /// A policy of a namespace with its name.
     struct NamedPolicy {
         let id: PolicyID
         let policy: NamespacePolicy
     }
 
-    /// Takes a new answer of the store, in the place of what was known.
+    /// Replaces the loaded data with the results of the latest reads.
     mutating func absorb(_ new: Facts) {
         facts = new
         records = new.records.mapValues { list in
@@ -41,13 +42,13 @@ struct Workspace {
         }
     }
 
-    /// Hands over what is to be changed; what was known is out of date with it.
+    /// Removes the pending changes, for the store to apply before its next reads.
     mutating func takeChanges() -> [Change] {
         defer { changes = [] }
         return changes
     }
 
-    // MARK: Facts
+    // MARK: Loaded data
 
     var damage: Set<Damage> { facts.damage }
     var revoked: RevokedLogs { facts.revoked }
@@ -97,17 +98,17 @@ struct Workspace {
 
     func mark(_ name: String) -> [UInt8]? { facts.marks[name] }
 
-    /// The time before which this server has dropped the answers to its clients' requests.
+    /// The time before which the idempotency entries of this server's clients have been evicted.
     var forgottenBefore: HybridTime? { facts.oldestAnswer?.trace?.origin }
 
     func isLoser(_ name: Digest) -> Bool { facts.losers[name] != nil }
 
-    /// With which of its records a commit that lost its place is kept for its author.
+    /// Which records of a commit that lost a fork are retained for its author.
     func recordsKept(of loser: Digest) -> Set<Int> { facts.losers[loser] ?? [] }
 
     func lastCommit(of log: LogName) -> HeldCommit? { facts.lastCommits[log] }
 
-    /// The header with which a log ends, also where nothing of its commit is kept any more.
+    /// The last header of a log, which is available even if its commit has been trimmed.
     func end(of log: LogName) -> (header: CommitHeader, signature: Signature)? { facts.ends[log] }
 
     func commits(of log: LogName, overlapping range: ClosedRange<UInt64>) -> [HeldCommit] {
@@ -139,7 +140,7 @@ struct Workspace {
         cache.policies(of: namespace, in: facts.keys, root: root).named
     }
 
-    /// The signed policies of a namespace, in the same order; none if they were not asked for.
+    /// The signed policies of a namespace, in the same order; none if they were not loaded.
     mutating func policyDocuments(of namespace: String, root: RootDocument) -> [PolicyDocument] {
         cache.policies(of: namespace, in: facts.keys, root: root).documents
     }
@@ -159,7 +160,7 @@ struct Workspace {
 
     // MARK: Changes
 
-    /// Makes room for a peer's commits, because growing moves every large element.
+    /// Reserves capacity for a peer's commits, because growing moves every large element.
     mutating func reserve(commits: Int, records count: Int, in log: LogName) {
         if changes.isEmpty { changes.reserveCapacity(commits + 2 * count + 1) }
         if records[log]?.isEmpty == true { records[log]?.reserveCapacity(count) }
@@ -212,7 +213,7 @@ struct Workspace {
         if !records.isEmpty { records[log]?[sequence] = nil }
     }
 
-    /// Takes a row away, wherever it is among what is known.
+    /// Deletes a row, and removes it from the loaded records and live versions.
     mutating func remove(_ log: LogName, _ sequence: UInt64) {
         change(.remove(log, sequence))
         let known = records[log]?.removeValue(forKey: sequence)?.held.record.key
@@ -232,7 +233,7 @@ struct Workspace {
         facts.keys[name]?.removeAll { $0.dot == dot }
     }
 
-    /// What is known of a log from here on, for later jobs of the transaction.
+    /// Updates the loaded head of a log, for later jobs of the transaction.
     private mutating func update(_ log: LogName, _ head: LogHead) {
         let name = FamilyName(scope: log.scope, node: log.author.node)
         facts.families[name, default: Family([:])].set(log.author.life, head)
@@ -244,7 +245,7 @@ struct Workspace {
     ) {
         var head = head
         if let shown = head.shown, shown.forksAt == nil, shown.through <= head.frontier {
-            // The log itself shows as much now.
+            // The log has caught up with the evidence, which is now redundant.
             head.shown = nil
             changes.append(.forgetEvidence(log))
         }
@@ -255,29 +256,29 @@ struct Workspace {
         update(log, head)
     }
 
-    /// What headers show that two machines wrote.
+    /// What contradictory headers add to the known extent of a fork.
     enum ForkNews {
-        /// They wrote from this place on, earlier than was known.
+        /// The fork began at this sequence number, which is earlier than was known.
         case began(UInt64)
-        /// They went further than was known.
+        /// A branch is longer than was known.
         case wentFurther
     }
 
-    /// Two machines wrote in a log, as headers show.
+    /// Adds contradictory headers to a log's head. Returns nil if they show nothing new.
     mutating func fork(_ log: LogName, _ headers: [CommitHeader], in mesh: MeshID) -> ForkNews? {
         var head = head(log)
         guard let shown = LogHead.Shown(headers, in: mesh), let first = shown.forksAt else {
             return nil
         }
         let isEarlier = first < head.forksAt ?? .max
-        // The end of the log may be one of the two, and go.
+        // The frontier does not count as evidence, because the last commit may lose the fork.
         guard isEarlier || shown.through > head.shown?.through ?? 0 else { return nil }
         head.show(shown)
         update(log, head)
         return isEarlier ? .began(first) : .wentFurther
     }
 
-    /// A header is kept, which proves that its author has written that far.
+    /// Stores a header as proof that its author has written that far.
     mutating func witness(_ header: CommitHeader, _ signature: Signature, in mesh: MeshID) {
         var head = head(header.log)
         guard let shown = LogHead.Shown([header], in: mesh) else { return }
@@ -286,14 +287,14 @@ struct Workspace {
         update(header.log, head)
     }
 
-    /// What the first commit of a log says of the node's earlier lives; it is kept with the commit.
+    /// Adopts the lineage in a log's first commit. It is persisted with that commit.
     mutating func inherit(_ first: CommitHeader) {
         var head = head(first.log)
         head.inherits = first.inherits
         update(first.log, head)
     }
 
-    /// A commit that is kept; later jobs of the transaction find it, if they asked for its log.
+    /// Later jobs of the transaction see the commit if they have loaded commits of its log.
     mutating func keep(
         _ header: CommitHeader, _ signature: Signature, proof: CommitProof,
         parity: LeafParity, rows: @autoclosure () -> [UInt64: HeldCommit.Row]
@@ -312,7 +313,7 @@ struct Workspace {
             dropped[offset] = removed[commit.header.sequence(at: offset)]
         }
         let proof = commit.proof.dropping(dropped)
-        // The first commit stays for what it says of the lives before.
+        // The first commit stays, because it lists the generations that the log inherits.
         if proof.isEmpty, commit.header.first > 1 {
             removeCommit(commit.header)
         } else if !dropped.isEmpty {

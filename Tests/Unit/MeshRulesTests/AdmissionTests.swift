@@ -13,8 +13,8 @@ private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
 private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .prices]
 
-/// What a member with a valid key can sign, and what comes of it.
-@Suite struct `A liar with a valid key` {
+/// The attacker's signatures are valid, so only the checks of a commit's content can stop it.
+@Suite struct `A malicious member` {
     private let mesh: TestMesh
     private let store: Store
     private let liar: PeerWriter
@@ -28,7 +28,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         try store.certificates.add(liar.identity.certificate)
     }
 
-    @Test func `who names places that nobody wrote is not taken, and harms no key`() async throws {
+    @Test func `cannot harm a key with a context of invented dots`() async throws {
         try await store.put(prices, "k", "honest")
         let invented = (0..<200).map {
             Dot(
@@ -49,7 +49,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try store.values(prices, "k").isEmpty)
     }
 
-    @Test func `who names the end of all numbers of honest logs keeps nobody from writing`()
+    @Test func `cannot block writes by claiming to have seen the highest sequence number`()
         async throws
     {
         try await store.put(prices, "k", "honest")
@@ -60,7 +60,9 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try store.values(prices, "k") == ["again"])
     }
 
-    @Test func `is taken up to his lie, and goes on once it has come true`() async throws {
+    @Test func `has its log accepted up to an unknown dot, and further once that arrives`()
+        async throws
+    {
         let writer = PeerWriter(mesh.identity("writer"))
         try store.certificates.add(writer.identity.certificate)
         let first = liar.commit(prices, [try liar.record("a")])
@@ -76,10 +78,10 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try await store.take(run).frontier == 2)
     }
 
-    @Test func `whose log names another that names it back is taken with it`() async throws {
+    @Test func `causes no deadlock with two logs that depend on each other`() async throws {
         let writer = PeerWriter(mesh.identity("writer"))
         try store.certificates.add(writer.identity.certificate)
-        // What was superseded is not sent: neither log has a commit that could come first.
+        // Superseded records are not sent, so neither log has a commit that could come first.
         let mine = liar.message(prices, [try liar.record("a", seen: [writer.dot(2)])])
         let theirs = writer.message(
             prices, [try writer.record("b"), try writer.record("c", seen: [liar.dot(1)])])
@@ -88,7 +90,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try await store.take(mine).stored == 1)
     }
 
-    @Test func `who names his own future, breaks a log or adds what nobody knows is blocked`()
+    @Test func `is refused for a future dot, a tombstone in a log or a critical extension`()
         async throws
     {
         let future = try liar.record("a", seen: [liar.dot(1)])
@@ -109,14 +111,14 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         for refusal in refusals { #expect(refusal.blocksLog) }
     }
 
-    @Test func `who inherits lives that nobody knows waits for them alone`() async throws {
+    @Test func `has its commit deferred if it inherits an unknown generation`() async throws {
         let lie = liar.message(
             prices, [try liar.record("a")], inherits: [Inheritance(life: Life(9), through: 80)])
         #expect(try await store.take(lie).waits != nil)
         #expect(try store.liveCount(in: prices) == 0)
     }
 
-    @Test func `whose log jumps to the end of all numbers does not end the process`() async throws {
+    @Test func `cannot crash a server by jumping to the highest sequence numbers`() async throws {
         let begin = liar.commit(prices, [try liar.record("w")])
         let jump = liar.commit(
             prices, [try liar.record("x")], first: Dot.sequenceMax - 1)
@@ -133,7 +135,9 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
 
 @Suite struct `A key with many writers` {
     @Test(.enabled(if: runsSlowTests))
-    func `is written and deleted on, also where two sides had hundreds each`() async throws {
+    func `can be overwritten and deleted after 150 writers on each side of a partition`()
+        async throws
+    {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)
         let (one, two) = (try mesh.store(mesh.identity("a")), try mesh.store(mesh.identity("b")))
@@ -159,7 +163,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try two.values(prices, "k").isEmpty)
     }
 
-    @Test func `beyond what a context names is still written`() async throws {
+    @Test func `can be overwritten when its versions exceed the size of a context`() async throws {
         let live = (0...Context.entriesMax).map { number in
             Version(
                 dot: Dot(
@@ -181,7 +185,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     }
 }
 
-@Suite struct `One namespace that was made on two sides of a cut` {
+@Suite struct `A namespace with several policies` {
     private let mesh: TestMesh
 
     init() throws { mesh = try TestMesh() }
@@ -193,7 +197,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         _ = try await store.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
     }
 
-    @Test func `delivers what was written under either, and names both`() async throws {
+    @Test func `replicates the records written under either, and lists both`() async throws {
         let (one, two) = (
             try mesh.store(mesh.identity("one", site: "hq", central: true)),
             try mesh.store(
@@ -224,7 +228,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try one.values(scope, "c") == ["entry"])
     }
 
-    @Test func `takes no policy that an operator has not signed, whoever brings it`() async throws {
+    @Test func `refuses a policy that no operator signed, even from the centre`() async throws {
         let store = try mesh.store(mesh.identity("s"))
         let thief = PeerWriter(mesh.identity("centre", site: "hq", central: true))
         try store.certificates.add(thief.identity.certificate)
@@ -252,7 +256,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try store.policies.current(of: "orders") == .orders)
     }
 
-    @Test func `shows nothing wider that was written under a narrower policy`() async throws {
+    @Test func `does not expose a site's records when its audience is widened`() async throws {
         let centre = try mesh.store(mesh.identity("centre", site: "hq", central: true))
         let (till, other) = (
             try mesh.store(mesh.identity("till", site: "s1")),
@@ -272,8 +276,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try till.values(Scope("prices@all")!, "a").isEmpty)
     }
 
-    @Test func `keeps a log waiting for its policy, which is taken once it has come`() async throws
-    {
+    @Test func `defers a commit until its policy arrives`() async throws {
         let centre = try mesh.store(mesh.identity("centre", site: "hq", central: true))
         let store = try mesh.store(mesh.identity("s"))
         try store.certificates.add(centre.identity.certificate)
@@ -292,8 +295,10 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     }
 }
 
-@Suite struct `A box that was enrolled again` {
-    @Test func `keeps on every server what it wrote under its earlier certificate`() async throws {
+@Suite struct `A server that was enrolled again` {
+    @Test func `still has the records accepted that it wrote under its old certificate`()
+        async throws
+    {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)
         let old = PeerWriter(mesh.identity("till"))
@@ -308,7 +313,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let later = try mesh.store(mesh.identity("later", site: "hq", central: true))
         #expect(try await later.reconcile(with: centre) != nil)
         #expect(try later.values(prices, "a") == ["paid"])
-        // Only the new one is known: the old history is not for it to write.
+        // An author whose only known certificate is for another site may not write this scope.
         let strict = try mesh.store(mesh.identity("strict"))
         #expect(try await strict.reconcile(with: centre) != nil)
         let other = PeerWriter(mesh.identity("moved", site: "s2"))

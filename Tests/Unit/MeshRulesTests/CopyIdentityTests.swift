@@ -18,7 +18,7 @@ import Testing
         #expect(identity().continues(identity(isRefilling: true).encoded))
     }
 
-    @Test func `ends with a copy, a restore and a restart during the catch-up`() {
+    @Test func `changes with a copy, a restore or a restart during the catch-up`() {
         #expect(!identity(copy: 2).continues(identity().encoded))
         #expect(!identity(isRefilling: true).continues(identity().encoded))
         #expect(!identity(isRefilling: true).continues(nil))

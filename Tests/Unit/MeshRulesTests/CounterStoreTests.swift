@@ -9,9 +9,10 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// Each server writes its own *cell* of a counter: a record with its total and recent increments.
 @Suite struct `A namespace of counters` {
     @Test(.enabled(if: runsSlowTests), arguments: StoreKind.allCases)
-    func `adds up what two servers took while they were apart`(kind: StoreKind) async throws {
+    func `sums the increments from both sides of a partition`(kind: StoreKind) async throws {
         let site = try await MergeSite(kind)
         #expect(try await site.one.add("a", 1000, "in")?.value == 1000)
         try await site.meet()
@@ -28,11 +29,11 @@ import Testing
         #expect(try site.one.get(RecordKey("a"), in: stock)?.versions.count == 1)
     }
 
-    @Test func `counts a retry once, here, at a neighbour, and where both took it`() async throws {
+    @Test func `counts a retry once, whether it reaches one server or both`() async throws {
         let site = try await MergeSite()
         let first = try await site.one.add("a", -2, "sale")
         #expect(try await site.one.add("a", -2, "sale") == first)
-        // The other has not heard of it.
+        // The other server has not received the first attempt yet.
         _ = try await site.other.add("a", -2, "sale")
         try await site.meet()
         #expect(try site.one.shown(stock, "a") == #"{"value":-2}"#)
@@ -45,7 +46,7 @@ import Testing
         #expect(try site.one.shown(stock, "a") == #"{"value":-7}"#)
     }
 
-    @Test func `answers a retry at a neighbour long after, when no cell names it any more`()
+    @Test func `recognises a retry at a neighbour after the cell has stopped listing it`()
         async throws
     {
         let site = try await MergeSite()
@@ -63,7 +64,8 @@ import Testing
         #expect(try site.one.shown(stock, "a") == #"{"value":-200}"#)
     }
 
-    @Test func `answers a conditional retry as the first time`() async throws {
+    @Test func `replays a conditional increment without checking the condition again`() async throws
+    {
         let site = try await MergeSite()
         let key = try RecordKey("a")
         var request = WriteRequest(
@@ -82,7 +84,7 @@ import Testing
         }
     }
 
-    @Test func `that two servers filled together has a way back`() async throws {
+    @Test func `can be decremented after two servers together exceeded the limit`() async throws {
         let site = try await MergeSite()
         let most = CounterSpecification.amountMax
         _ = try await site.one.add("a", most, "one")
@@ -94,7 +96,9 @@ import Testing
         #expect(try await site.one.add("a", -5, "and on")?.value == most - 5)
     }
 
-    @Test func `takes nothing but increments with names, of amounts that fit`() async throws {
+    @Test func `accepts only increments that have an idempotency key and are in range`()
+        async throws
+    {
         let site = try await MergeSite()
         let most = CounterSpecification.amountMax
         let key = try RecordKey("a")
@@ -117,7 +121,7 @@ import Testing
         }
         _ = try await site.one.add("a", most, "all")
         await #expect(throws: StoreError.self) { _ = try await site.one.add("a", 1, "more") }
-        // What one batch adds counts together.
+        // The limit applies to the sum of a batch.
         var batch = WriteRequest(
             scope: stock, writes: [most, most].map { Write(.increment($0), key) })
         batch.first.writes[0].key = try RecordKey("b")
@@ -129,7 +133,7 @@ import Testing
         try await site.meet()
     }
 
-    @Test func `of one batch may add to a key several times`() async throws {
+    @Test func `lets one batch increment a key several times`() async throws {
         let site = try await MergeSite()
         var batch = WriteRequest(
             scope: stock,
@@ -151,10 +155,10 @@ import Testing
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `takes large batches also of a server that was started very often`() async throws {
+    func `accepts a large batch at a server that has restarted very often`() async throws {
         let site = try await MergeSite()
         let keys = try (0..<180).map { try RecordKey("k/\($0)") }
-        // What it took in 640 earlier lives, each cell with as many as it grows to.
+        // The server gets ten full cells, with increments from 640 earlier writer generations.
         for ten in 1...10 {
             let lives = (1...CounterTuning.livesMax).map { UInt64(ten * 1000 + $0) }
             var writer = PeerWriter(site.one.identity, life: lives.last ?? 0)
@@ -179,7 +183,7 @@ import Testing
         #expect(try await site.one.write(batch).last?.value == 641)
     }
 
-    @Test func `refuses what is no cell of its author`() async throws {
+    @Test func `refuses a record that is not a valid cell of its author`() async throws {
         let site = try await MergeSite()
         let bad: [Record] = [
             try site.record([]), try site.record(site.cell(1).dropLast()),
@@ -198,7 +202,7 @@ import Testing
         #expect(try await site.one.take(good).stored == 1)
     }
 
-    @Test func `counts whole again what a liar had named as its own, once he is revoked`()
+    @Test func `counts an increment again once the attacker who claimed it is revoked`()
         async throws
     {
         let site = try await MergeSite()

@@ -61,7 +61,9 @@ private let orders: Scope = Scope("orders@site/s1")!
     }
 
     @Test(arguments: StoreKind.allCases)
-    func `a sparse log is kept for 30 days, and encrypted like records`(kind: StoreKind)
+    func `revoked records of a sparse log are archived for 30 days, encrypted if the store is`(
+        kind: StoreKind
+    )
         async throws
     {
         let store: Store = try await discard([1...2, 256...258, 513...513, 90_000...90_001], kind)
@@ -79,7 +81,7 @@ private let orders: Scope = Scope("orders@site/s1")!
     }
 
     @Test(arguments: [Retention.dropped, .period(RetentionPeriod("2d")!)])
-    func `the namespace's retention applies`(retention: Retention) async throws {
+    func `the archive follows the namespace's retention`(retention: Retention) async throws {
         let store: Store = try await discard([1...2])
         #expect(try count(at: store, onDay: 0) == 2)
         try await define(retention, version: 1, at: store)
@@ -88,7 +90,7 @@ private let orders: Scope = Scope("orders@site/s1")!
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `records beyond the size limit are counted`() async throws {
+    func `records that do not fit in the archive are counted`() async throws {
         let store: Store = try await discard(
             (1...260).map { $0...$0 }, text: String(repeating: "x", count: 65_536))
         #expect(try DiscardedRecords(store).all(in: "orders").count == 255)

@@ -9,6 +9,7 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// A refusal is final only once all servers have *fenced* the request: promised never to apply it.
 @Suite struct `A refused request` {
     /// Takes one from a counter, and creates a key in another namespace.
     private func sale() throws -> WriteRequest {
@@ -36,7 +37,7 @@ import Testing
         #expect(try await fenceSale(at: site.one) == false)
         #expect(try await fenceSale(at: site.other))
         await #expect(throws: StoreError.fenced(.floor)) { try await site.other.write(sale()) }
-        // The round has failed, so the fence must not hide the sale once it arrives.
+        // Not every server fenced the sale, so a retry must succeed once its records arrive.
         try await site.meet()
         #expect(try await site.other.write(sale()).map(\.dot) == receipts.map(\.dot))
     }

@@ -11,7 +11,7 @@ import Testing
 
 @Suite struct `A namespace of fields` {
     @Test(arguments: StoreKind.allCases)
-    func `keeps what two servers changed in different fields`(kind: StoreKind) async throws {
+    func `merges concurrent changes to different fields`(kind: StoreKind) async throws {
         let site = try await MergeSite(kind)
         try await site.one.put(#"{"name":"Shirt","price":{"eur":10,"usd":12},"old":1}"#)
         try await site.meet()
@@ -25,7 +25,7 @@ import Testing
         }
     }
 
-    @Test func `shows what was written of one field at the same time, until one settles it`()
+    @Test func `keeps concurrent values of one field as siblings until it is written again`()
         async throws
     {
         let site = try await MergeSite()
@@ -39,13 +39,13 @@ import Testing
         #expect(state.versions[1].record.part == Array("a".utf8))
         let shown = try #require(try site.one.shown(cards))
         let winner = try #require(["2", "3"].first { shown == "{\"a\":\($0),\"b\":1}" })
-        // The same value settles it, too.
+        // Writing the winning value resolves the conflict too.
         try await site.other.patch("{\"a\":\(winner)}")
         try await site.meet()
         #expect(try site.one.get(RecordKey("p"), in: cards)?.versions.count == 1)
     }
 
-    @Test func `deletes what the writer saw: a field of the same time stands`() async throws {
+    @Test func `keeps a field that was written concurrently with a deletion`() async throws {
         let site = try await MergeSite()
         try await site.one.put(#"{"a":1,"b":2}"#)
         try await site.meet()
@@ -58,13 +58,13 @@ import Testing
         _ = try await site.other.change(.delete)
         try await site.meet()
         #expect(try site.one.shown(cards) == nil)
-        // Nothing of it comes back with the next object.
+        // The deleted fields do not return with the next object.
         try await site.one.put(#"{"d":4}"#)
         try await site.meet()
         #expect(try site.other.shown(cards) == #"{"d":4}"#)
     }
 
-    @Test func `keeps an object without fields, and takes the fields that a value leaves out`()
+    @Test func `stores an empty object, and removes the fields that a put omits`()
         async throws
     {
         let site = try await MergeSite()
@@ -82,7 +82,7 @@ import Testing
     @Test(arguments: [
         "", "[]", "1", "null", #"{"a":1"#, #"{"a":1,"a":2}"#, #"{"":1}"#, #"{"a":1e999}"#,
     ])
-    func `takes nothing but objects with names for their fields`(text: String) async throws {
+    func `refuses anything but a JSON object with valid field names`(text: String) async throws {
         let site = try await MergeSite()
         await #expect(throws: StoreError.self) { try await site.one.put(text) }
         await #expect(throws: StoreError.self) { try await site.one.patch(text) }
@@ -101,13 +101,13 @@ import Testing
                 }
             }
         }
-        // What takes fields away is taken, and so is what changes one.
+        // Removing or changing fields is still allowed.
         try await site.one.patch(#"{"f1":null,"f2":2,"unknown":null}"#)
         try await site.one.put(#"{"f3":3}"#)
         #expect(try site.one.shown(cards) == #"{"f3":3}"#)
     }
 
-    @Test func `refuses what would be longer than a record, before it is made`() async throws {
+    @Test func `refuses a patch whose result would exceed the record size limit`() async throws {
         let site = try await MergeSite()
         let long = String(repeating: "x", count: 30_000)
         try await site.one.patch("{\"a\":{\"k1\":\"\(long)\"}}")
@@ -122,7 +122,7 @@ import Testing
         #expect(try site.other.shown(cards) == site.one.shown(cards))
     }
 
-    @Test func `holds an object without fields where the last of them goes`() async throws {
+    @Test func `leaves an empty object when the last field is removed`() async throws {
         let site = try await MergeSite()
         try await site.one.put(#"{"a":1}"#)
         try await site.meet()
@@ -135,7 +135,7 @@ import Testing
         #expect(try site.other.shown(cards) == "{}")
     }
 
-    @Test func `writes nothing for what says nothing new`() async throws {
+    @Test func `writes no record for a patch that changes nothing`() async throws {
         let site = try await MergeSite()
         try await site.one.put(#"{"a": {"x": 1}, "b":2}"#)
         for patch in [#"{"a":{"x":1}}"#, #"{"a":{}}"#, #"{"b":2,"c":null}"#, "{}"] {
@@ -145,12 +145,12 @@ import Testing
         try await site.meet()
         let state = try #require(try site.one.get(RecordKey("p"), in: cards))
         #expect(state.versions.count == 1)
-        // A patch that is an object makes one of what is none.
+        // Patching a number with an empty object replaces it with an object.
         #expect(try await site.one.change(.patch(Array(#"{"b":{}}"#.utf8)))?.dot != nil)
         #expect(try site.one.shown(cards)?.contains(#""b":{}"#) == true)
     }
 
-    @Test func `of one batch sees each write after the ones before it`() async throws {
+    @Test func `applies the writes of a batch in order`() async throws {
         let site = try await MergeSite()
         let key = try RecordKey("p")
         let writes = [
@@ -165,7 +165,7 @@ import Testing
         try await site.meet()
     }
 
-    @Test func `refuses parts that would break the object`() async throws {
+    @Test func `refuses a peer's field records that would make the object invalid`() async throws {
         let site = try await MergeSite()
         func record(_ part: [UInt8], _ body: String, _ kind: Record.Kind = .put) throws -> Record {
             Record(

@@ -8,7 +8,7 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// What is in the way of a sale; nil if nothing is.
+/// Decrements the counter with a floor. Returns nil on success, and otherwise the shortage.
 private func sell(_ count: Int64 = 1, at store: Store, _ name: String) async throws
     -> FloorShortage?
 {
@@ -26,22 +26,23 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
     }
 }
 
+/// A server may subtract only its *rights*: what it has added itself or received from another.
 @Suite struct `A counter with a floor` {
     @Test(arguments: StoreKind.allCases)
-    func `is never sold twice by servers that are cut off from each other`(
+    func `is never oversold during a network partition`(
         kind: StoreKind
     ) async throws {
         let site = try await MergeSite(kind)
         _ = try await site.one.add("a", 3, "in")
         try await site.meet()
-        // The other knows of three, and may sell none of them.
+        // The other server sees a value of three, but has no rights.
         let shortage = try #require(try await sell(at: site.other, "early"))
         #expect(shortage.value == 3 && shortage.lacking.amount == 1)
         #expect(shortage.holders.map(\.amount) == [3])
         #expect("\(shortage)".contains("'a' has 3 left; this server holds the rights to 0 and"))
         await give(shortage, from: site.one, to: site.other)
         try await site.meet()
-        // One was given: half of three.
+        // It has received half of the three rights, rounded down.
         #expect(try await sell(at: site.other, "first") == nil)
         #expect(try await sell(at: site.other, "second") != nil)
         for sale in ["third", "fourth"] { #expect(try await sell(at: site.one, sale) == nil) }
@@ -54,7 +55,7 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
         }
     }
 
-    @Test func `gives what is wanted, and no more than it has`() async throws {
+    @Test func `transfers the requested rights, up to what the giver holds`() async throws {
         let site = try await MergeSite()
         _ = try await site.one.add("a", 10, "in")
         try await site.meet()
@@ -71,18 +72,18 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
         #expect(try await sell(at: site.one, "one") != nil)
     }
 
-    @Test func `is sold no further than what others have taken without a floor`() async throws {
+    @Test func `limits sales to the value left by decrements without a floor`() async throws {
         let site = try await MergeSite()
         _ = try await site.one.add("a", 10, "in")
         _ = try await site.other.add("a", -6, "stolen")
         try await site.meet()
         let five = try #require(try await sell(5, at: site.one, "five"))
-        // Nobody is asked for what is not there.
+        // The counter itself is too low, so no peer is asked for rights.
         #expect(five.value == 4 && five.holders.isEmpty)
         #expect(try await sell(4, at: site.one, "four") == nil)
     }
 
-    @Test func `goes on after a restart with what the server may take`() async throws {
+    @Test func `keeps a server's rights across a restart`() async throws {
         let site = try await MergeSite()
         _ = try await site.one.add("a", 2, "in")
         site.one.close()
@@ -91,7 +92,7 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
         #expect(try await sell(2, at: again, "two") != nil)
     }
 
-    @Test func `counts what a batch takes together`() async throws {
+    @Test func `checks the sum of a batch's decrements`() async throws {
         let site = try await MergeSite()
         _ = try await site.one.add("a", 2, "in")
         let write = Write(.increment(-1, hasFloor: true), try RecordKey("a"))

@@ -13,7 +13,7 @@ import Testing
 private let prices = Scope("prices@site/s1")!
 private let all: [String: NamespacePolicy] = ["prices": .prices]
 
-@Suite struct `A log that was written twice` {
+@Suite struct `A forked log` {
     private let mesh: TestMesh
     private let centre: Store
 
@@ -28,7 +28,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         return store
     }
 
-    /// One history: commits of so many records each, chained.
+    /// Builds one branch: a chain of commits with the given numbers of records.
     private func history(
         _ writer: PeerWriter, _ name: String, _ sizes: [Int]
     ) throws -> [Commit] {
@@ -46,7 +46,8 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
     }
 
     @Test(.enabled(if: runsSlowTests), arguments: 0..<8)
-    func `is the same on servers that heard of it in different orders`(run: Int) async throws {
+    func `converges on servers that receive its branches in different orders`(run: Int) async throws
+    {
         let liar = PeerWriter(mesh.identity("liar"), life: UInt64(run) + 1)
         let histories = [
             try history(liar, "one", [2, 3, 1, 4]), try history(liar, "other", [1, 4, 2, 3]),
@@ -56,7 +57,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         let stores = [try await store("a"), try await store("b"), try await store("c")]
         for (place, store) in stores.enumerated() {
             try store.certificates.add(liar.identity.certificate)
-            // Each heard another history first, and some of the others in any order.
+            // Each server gets a different branch first, and then random commits in random order.
             #expect(try await store.take(liar.run(histories[place])).hasAdvanced)
             let others = histories.flatMap(\.self).filter { _ in generator.next() % 2 == 0 }
                 .map { ($0, generator.next()) }.sorted { $0.1 < $1.1 }
@@ -72,9 +73,9 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         #expect(try stores[0].root(of: prices) != centre.root(of: prices))
     }
 
-    /// Of three commits the second overlaps both others, loses to one and outdoes the other. Nothing
-    /// of the one that it loses to lives, so no digest shows that.
-    @Test func `is the same where what outdid a commit has been superseded`() async throws {
+    /// The long commit overlaps three short ones, and loses only to the second. That one has no
+    /// live records, so no digest reveals it.
+    @Test func `converges when all records of the winning commit are superseded`() async throws {
         let liar = PeerWriter(mesh.identity("liar"))
         var (long, short): (Commit, [Commit]) = try twoWays(liar, 0)
         var draw = 1
@@ -89,7 +90,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         try await stores[0].put(prices, "k/4", "newer")
         #expect(try await stores[1].take(liar.run([long])).hasAdvanced)
         for place in 0..<5 { try await stores[1].put(prices, "l/\(place)", "newer") }
-        // The first store has heard of the fork before, and its answer was lost with a link.
+        // The first store has seen the fork before, but its response was lost.
         let header = Commit(
             header: long.header, signature: long.signature,
             proof: CommitProof(noneOf: long.header), records: [])
@@ -113,7 +114,9 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         return (long, short)
     }
 
-    @Test func `shows again what its loser had replaced, and tells followers`() async throws {
+    @Test func `restores what the losing commit superseded, and reports it in the feed`()
+        async throws
+    {
         let till = PeerWriter(mesh.identity("till"))
         let store = try await store("a")
         try store.certificates.add(till.identity.certificate)
@@ -133,9 +136,9 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         #expect(Set(told) == ["tea", "new", "other"])
     }
 
-    /// A machine was copied with its memory, and both went on for a day before they met.
+    /// A machine was cloned with its memory, and both copies wrote for a day before they synced.
     @Test(.enabled(if: runsSlowTests))
-    func `keeps every entry of both, however long they went on`() async throws {
+    func `retains every record of two long branches`() async throws {
         let till = PeerWriter(mesh.identity("till"))
         let store = try await store("a")
         try store.certificates.add(till.identity.certificate)
@@ -170,9 +173,9 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         #expect(held == keys)
     }
 
-    /// Which of two commits in one place lives is decided by their hashes: each run draws anew.
+    /// The lower commit hash wins a fork, and each run has different hashes.
     @Test(.enabled(if: runsSlowTests), arguments: 0..<6)
-    func `is written again by its author record by record, and once`(run: Int) async throws {
+    func `has each live record of a losing commit rewritten by its author`(run: Int) async throws {
         let identity = mesh.identity("till")
         var till = try mesh.store(identity)
         #expect(try await till.reconcile(with: centre) != nil)
@@ -184,7 +187,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         try FileManager.default.copyItem(atPath: path, toPath: path + ".kept")
         till = try mesh.store(identity, memory: memory)
         let position = till.lastPosition
-        // One commit, of which others know only a part as alive.
+        // The centre supersedes one record of this commit, so that only two stay live.
         let batch = try ["x", "y", "z"].map { Write(.put, try RecordKey($0), body: [7]) }
         _ = try await till.write(WriteRequest(scope: prices, writes: batch))
         #expect(try await till.reconcile(with: centre) != nil)
@@ -207,7 +210,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
                 #expect(Set(try store.values(prices, key)) == ["second history"])
             }
         }
-        // Whoever followed the first history is told to begin anew.
+        // A feed consumer that read the first branch has to resync.
         #expect(position < cursor)
         #expect(till.epoch != memory.epoch)
         #expect(try till.resume(cursor, of: memory.epoch) == nil)

@@ -13,7 +13,7 @@ import Testing
 private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
 
-/// Each test produces an anomaly that Guarantees.md admits. If one stops doing so, update that page.
+/// Each test produces an anomaly that Guarantees.md admits. If it disappears, update that page.
 @Suite struct `An exception to the guarantees` {
     private let mesh: TestMesh
     private let one: Store

@@ -14,13 +14,14 @@ import Testing
 private let prices = Scope("prices@site/s1")!
 
 extension Store {
-    /// The logs that a comparison is about, without seals.
+    /// The number of logs that anti-entropy compares, not counting lineage summaries.
     fileprivate func comparedLogs() throws -> Int {
         try consult { try $0.logs(of: prices) }.count { !$0.author.life.isSeal }
     }
 }
 
-/// A till whose lineages have four lives.
+/// Each reboot begins a writer generation with a new log. Generations form chains, called lineages,
+/// of four in these tests. A signed summary of a full lineage lets servers drop its empty logs.
 @Suite(.serialized) struct `A server that is rebooted often` {
     private let mesh: TestMesh
     private let centre: Store
@@ -65,7 +66,7 @@ extension Store {
 
     private var sealer: PeerWriter { PeerWriter(identity, life: Life(sealing: 1).value) }
 
-    /// A seal of one life, always under the same name.
+    /// A summary of one generation. All have the same author, so any two of them are a fork.
     private func seal(_ life: Life) -> Commit {
         let header = CommitHeader(
             scope: prices, author: sealer.author, first: 1, count: 1, previous: .zero,
@@ -78,7 +79,7 @@ extension Store {
             records: [])
     }
 
-    @Test func `has its records counted in memory as on disk`() async throws {
+    @Test func `has the same record counts in the cache as on disk`() async throws {
         func check(_ store: Store) throws {
             store.settle()
             let stored: [Scope: UInt64] = try store.read { try $0.knownCounts() }
@@ -96,7 +97,7 @@ extension Store {
         try check(centre)
     }
 
-    @Test func `is counted without a read after an ordinary commit`() async throws {
+    @Test func `keeps its record counts cached after an ordinary commit`() async throws {
         try await boot { till in
             till.settle()
             centre.settle()
@@ -111,7 +112,7 @@ extension Store {
     }
 
     @Test(.enabled(if: runsSlowTests), arguments: StoreKind.allCases)
-    func `leaves a newcomer only its last lineage and the logs that live`(kind: StoreKind)
+    func `sends a new server only its last lineage and the logs with live records`(kind: StoreKind)
         async throws
     {
         try await boot { try await $0.put(prices, "soup", "first day") }
@@ -120,7 +121,7 @@ extension Store {
         #expect(try [centre, late].map { try $0.comparedLogs() } == [5, 5])
         #expect(try late.values(prices, "tea") == ["15"])
         #expect(try late.values(prices, "soup") == ["first day"])
-        // Neither is shown as behind, and an app goes from the one to the other.
+        // Neither server appears to lag, and a feed consumer can fail over between them.
         #expect(try [centre, late].map { try $0.knownCounts()[prices] } == [16, 16])
         let place = try centre.bookmarks.make(at: centre.lastPosition, of: "app", since: 0) {
             $0 == prices
@@ -130,18 +131,18 @@ extension Store {
     }
 
     @Test(.enabled(if: runsSlowTests), arguments: StoreKind.allCases)
-    func `has logs without records deleted once they are sealed`(kind: StoreKind) async throws {
+    func `has its empty logs deleted once they are summarised`(kind: StoreKind) async throws {
         try await pass(days: 5)
         let other = try await join("other", kind)
         try await pass(days: 3)
         #expect(try await other.reconcile(with: centre) != nil)
         #expect(other.statistics.counts.logsForgotten == 4)
-        // The centre still keeps what was superseded there.
+        // The centre still retains superseded records of those logs.
         #expect(centre.statistics.counts.logsForgotten == 0)
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `deletes sealed logs when their superseded records make way`() async throws {
+    func `deletes summarised logs once their superseded records are trimmed`() async throws {
         try await pass(days: 8)
         let large = Write(.put, try RecordKey("large"), body: [UInt8](repeating: 1, count: 60_000))
         try await boot { till in
@@ -153,9 +154,11 @@ extension Store {
         }
     }
 
-    /// The deletion names only the second life. That it had replaced the first stands in the seal.
+    /// The tombstone names only the second generation. The summary shows that it covers the first.
     @Test(.enabled(if: runsSlowTests), arguments: [false, true])
-    func `keeps a value deleted that a long absent server brings`(isRevoked: Bool) async throws {
+    func `keeps a value deleted when a long-absent server returns with it`(isRevoked: Bool)
+        async throws
+    {
         try await boot { try await $0.put(prices, "secret", "first") }
         let absent = try await join("absent")
         try await boot { try await $0.put(prices, "secret", "second") }
@@ -171,7 +174,7 @@ extension Store {
         for store in [late, absent] { #expect(try store.values(prices, "secret") == []) }
     }
 
-    @Test func `has a value of a spent log back when its thief is revoked`() async throws {
+    @Test func `regains a value in a summarised log when its overwriter is revoked`() async throws {
         try await boot { try await $0.put(prices, "soup", "honest") }
         let thief = try await join("thief")
         try await thief.put(prices, "soup", "stolen")
@@ -184,7 +187,7 @@ extension Store {
         #expect(try late.values(prices, "soup") == ["honest"])
     }
 
-    @Test func `is sent the last record of a sealed log again that has rotted`() async throws {
+    @Test func `refetches the only record of a summarised log after corruption`() async throws {
         try await boot { try await $0.put(prices, "soup", "first day") }
         try await pass(days: 7)
         try mesh.rot(identity, "UPDATE record SET bytes = x'00' WHERE key = 'soup'")
@@ -192,7 +195,9 @@ extension Store {
         try await boot { till throws in #expect(try till.values(prices, "soup") == ["first day"]) }
     }
 
-    @Test func `has a seal cut off with it that its first commits contradict`() async throws {
+    @Test func `loses a summary that contradicts its first commits when it is revoked`()
+        async throws
+    {
         var lives: [Life] = []
         for price in ["1", "2"] {
             try await boot { till in
@@ -207,7 +212,7 @@ extension Store {
         #expect(standing.map(\.cut.life) == [lives[1]])
     }
 
-    @Test func `writes a loser of a fork again though it has forgotten the log`() async throws {
+    @Test func `rewrites the loser of a fork although it no longer has that log`() async throws {
         var life = Life(0)
         try await boot { till in
             try await till.put(prices, "tea", "0")
@@ -233,25 +238,25 @@ extension Store {
         #expect(try centre.values(prices, "tea") == ["8"])
     }
 
-    @Test func `has no log without records stand where it is revoked by time`() async throws {
+    @Test func `keeps no empty log when it is revoked from a point in time`() async throws {
         try await pass(days: 3)
         let (late, node) = (try await join("late"), identity.certificate.node)
         #expect(try late.revocations.planCutoffs(of: node, before: nil).count == 2)
         #expect(try late.revocations.planCutoffs(of: node, before: .max).count == 1)
     }
 
-    @Test func `has no write taken before it is known what that replaces`() async throws {
+    @Test func `has a write deferred until the lineage that it depends on is known`() async throws {
         let lives = (1...3).map { PeerWriter(identity, life: $0) }
         try centre.certificates.add(identity.certificate)
         _ = try await centre.take(lives[0].message(prices, [lives[0].record("tea", "old")]))
-        // The second life had inherited the first. Only a later push of it arrives.
+        // The second generation inherited the first, but the commit that says so does not arrive.
         _ = try await centre.take(lives[1].message(prices, [lives[1].record("tea")], first: 2))
         let last = try lives[2].record("tea", "new", seen: [lives[1].dot(2)])
         #expect(try await centre.take(lives[2].message(prices, [last])).waits != nil)
     }
 
-    /// After two seals of one name, no place of their node is waited for.
-    @Test func `signs no place of its own future that a liar has named`() async throws {
+    /// Once a node has a forked summary, contexts may name its dots without proof.
+    @Test func `never signs a future dot of its own log that an attacker has named`() async throws {
         let liar = PeerWriter(mesh.identity("liar"))
         try await boot { till in
             try till.certificates.add(liar.identity.certificate)
@@ -268,8 +273,8 @@ extension Store {
         #expect(try centre.values(prices, "soup") == ["2"])
     }
 
-    /// Which of the two stands is decided by their hashes, so the liar draws until the second does.
-    @Test func `holds up nobody by signing a seal twice`() async throws {
+    /// The lower hash wins, so the attacker searches for a second summary that beats the first.
+    @Test func `cannot block other logs by signing two contradictory summaries`() async throws {
         let liar = PeerWriter(identity)
         func id(_ commit: Commit) -> Digest { commit.header.id(in: mesh.root.meshID) }
         let first = seal(liar.author.life)
@@ -280,7 +285,7 @@ extension Store {
         try await centre.put(prices, "tea", "honest")
         _ = try await centre.take(sealer.run([first]))
         let late = try await join("late")
-        // The first meets the other seal; the second meets a server that holds the same one.
+        // The first server syncs with a holder of the losing summary, the second with the winner's.
         for other in others {
             _ = try await other.take(sealer.run([second]))
             #expect(try await other.reconcile(with: late) != nil)

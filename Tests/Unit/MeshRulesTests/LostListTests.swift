@@ -12,7 +12,9 @@ import MeshTrust
 import Synchronization
 import Testing
 
-/// A central server that is going to be revoked, its successor, and two servers of a site.
+/// The centre writes purge lists, which name the obsolete records that all servers remove. Here
+/// `first` is a central server whose lists are lost when it is revoked, and `second` is its
+/// successor. The site servers `shop` and `stale` can send claims to have records listed again.
 @Suite final class `Lost purge lists` {
     private final class Clock: Sendable {
         let now = Atomic<UInt64>(1_700_000_000_000)
@@ -135,7 +137,7 @@ import Testing
     }
 
     /// This is an exception in the manual's guarantees.
-    @Test func `yield to a value that reaches a new centre first`() async throws {
+    @Test func `let a purged value return if it reaches a new centre first`() async throws {
         try await collect()
         try await revokeFirst(at: second, shop)
         try await settle(second, stale)
@@ -143,7 +145,7 @@ import Testing
         try expectValue("x", in: carts)
     }
 
-    @Test func `never keep a value hidden that only the thief has called obsolete`() async throws {
+    @Test func `do not keep a value hidden that only a forged list named`() async throws {
         let receipt = try await shop.put(carts, "k", "x")
         try await settle(first, second, shop, stale)
         try await forge(#require(receipt.dot))
@@ -154,7 +156,7 @@ import Testing
         try expectValue("x", in: carts)
     }
 
-    @Test func `include the thief's entries that another centre has copied`() async throws {
+    @Test func `lose their forged entries even if another centre has copied them`() async throws {
         _ = try await shop.put(carts, "old", "x")
         try await shop.delete(carts, "old")
         let receipt = try await shop.put(carts, "k", "x")
@@ -168,8 +170,7 @@ import Testing
         try expectValue("x", in: carts)
     }
 
-    @Test func `include the future records that a thief has had another centre list`() async throws
-    {
+    @Test func `do not hide future records that a forged list named`() async throws {
         try await collect()
         for days: UInt64 in [0, 31] { try await settle(after: days * day, second, shop, stale) }
         let last = try #require(await shop.put(carts, "other", "x").dot)
@@ -230,7 +231,7 @@ import Testing
         #expect(try index.answer(query, patience: .seconds(600)).total == 0)
     }
 
-    @Test func `are not the result of a longer period`() async throws {
+    @Test func `bring no expired entry back when the retention period is extended`() async throws {
         try await collect()
         try await define("orders", .log, "1000d")
         try await settle(second, shop, stale)

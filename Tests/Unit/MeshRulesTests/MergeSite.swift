@@ -50,7 +50,7 @@ extension Store {
     }
 }
 
-/// Two servers of a site, and a peer that signs what it likes.
+/// A fixture with two servers of a site, and a member that can sign arbitrary records.
 struct MergeSite {
     let mesh: TestMesh
     let one: Store

@@ -35,7 +35,7 @@ import Testing
             body: Array(json.utf8))
     }
 
-    /// For each query, the steps of its first page and of its most expensive one.
+    /// For each query, the database steps of its first page and of its most expensive one.
     private func costs(products count: Int, _ scope: Scope) async throws -> [[Int]] {
         let mesh = try TestMesh()
         let store = try await mesh.centre(["menu": .menu, "prices": .prices])
@@ -98,7 +98,7 @@ import Testing
     }
 
     @Test(arguments: [0, 1])
-    func `replaces only an unused index, once that pays`(unused: Int) {
+    func `replaces only an unused index, once the misses cost enough`(unused: Int) {
         var policy = CompositePolicy()
         let early = [miss(&policy, steps: 1), miss(&policy, steps: 1)]
         #expect(early == [.skip, nil])

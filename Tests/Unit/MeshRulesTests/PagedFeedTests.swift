@@ -156,7 +156,7 @@ private struct Consumer {
     }
 
     @Test(arguments: [false, true])
-    func `resets a scope whose shorter log this server writes itself`(isWriter: Bool) {
+    func `resets a scope if the consumer is ahead of this server's own log`(isWriter: Bool) {
         let (author, other) = (
             Author(node: TestMesh.bytes(1, 0), life: Life(1)),
             Author(node: TestMesh.bytes(1, 0), life: Life(2))

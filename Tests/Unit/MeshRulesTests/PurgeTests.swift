@@ -64,7 +64,7 @@ private struct Fleet {
         }
     }
 
-    /// Writes a list as whoever holds the centre's key can.
+    /// Forges a purge list (the records that servers should remove) with the centre's key.
     func forge(_ dots: [Dot], in scope: Scope) async throws {
         let sets = Dictionary(grouping: dots, by: \.author).mapValues {
             SequenceSet($0.map { $0.sequence...$0.sequence })

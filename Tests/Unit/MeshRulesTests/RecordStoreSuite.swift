@@ -15,8 +15,8 @@ private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
 private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, "prices": .prices]
 
-/// What every store under the port must do, whatever database it is.
-@Suite(.serialized) struct `Every store of records` {
+/// The conformance tests that every storage backend must pass.
+@Suite(.serialized) struct `Every record store` {
     private func scene(_ kind: StoreKind) async throws -> (TestMesh, Store, Store) {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)
@@ -26,7 +26,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     @Test(arguments: StoreKind.allCases)
-    func `shows what was written, replaced and deleted`(kind: StoreKind) async throws {
+    func `reads back puts, overwrites and deletions`(kind: StoreKind) async throws {
         let (_, _, store) = try await scene(kind)
         let first = try await store.put(prices, "a", "1")
         #expect(first.isNew)
@@ -43,7 +43,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     @Test(arguments: StoreKind.allCases)
-    func `takes what a peer sends once, and gives it on`(kind: StoreKind) async throws {
+    func `stores a peer's commit once, and replicates it onwards`(kind: StoreKind) async throws {
         let (mesh, centre, store) = try await scene(kind)
         let writer = PeerWriter(mesh.identity("w"))
         try store.certificates.add(writer.identity.certificate)
@@ -67,7 +67,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     @Test(arguments: StoreKind.allCases)
-    func `tells a follower of every change, in order, and of what went`(kind: StoreKind)
+    func `reports changes and revoked records in the feed, in order`(kind: StoreKind)
         async throws
     {
         let (mesh, _, store) = try await scene(kind)
@@ -89,14 +89,14 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         for position in [begin, changes[0].position, end] {
             #expect(try store.resume(position, of: store.epoch) == position)
         }
-        // What stood there is gone, as in a history that was lost: the follower lists anew.
+        // The record at this cursor was revoked, so the consumer has to resync.
         #expect(try store.resume(reached, of: store.epoch) == nil)
         #expect(try store.resume(FeedPosition(column: 1 << 60), of: store.epoch) == nil)
         #expect(try store.resume(reached, of: [1, 2, 3]) == nil)
     }
 
     @Test(arguments: StoreKind.allCases)
-    func `gives a writer's right to whoever asked last`(kind: StoreKind) async throws {
+    func `gives the write lease to the store that opened last`(kind: StoreKind) async throws {
         let mesh = try TestMesh()
         let identity = mesh.identity("s")
         let records = try kind.records(mesh, identity)
@@ -106,7 +106,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let policy = try mesh.define("menu", .menu)
         let request = WriteRequest(scope: NamespacePolicy.scope, writes: [policy])
         await #expect(throws: StoreError.leaseLost) { _ = try await first.write(request) }
-        // What waits after an error is refused, whatever the store says now.
+        // After that error the store is closed, and refuses all further writes.
         await #expect(throws: StoreError.closed) { _ = try await first.write(request) }
         await #expect(throws: StoreError.notGranted(NamespacePolicy.scope)) {
             _ = try await second.write(request)
@@ -114,8 +114,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     @Test(arguments: StoreKind.allCases)
-    func `tells a reader of what another holder of the lease commits`(kind: StoreKind) async throws
-    {
+    func `notifies a standby of the lease holder's commits`(kind: StoreKind) async throws {
         let mesh = try TestMesh()
         let identity = mesh.identity("s")
         let records = try kind.records(mesh, identity)
@@ -137,7 +136,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     @Test(arguments: StoreKind.allCases)
-    func `gives positions that ascend and follow the clock`(kind: StoreKind) async throws {
+    func `assigns feed positions that ascend and follow the clock`(kind: StoreKind) async throws {
         let (_, _, store) = try await scene(kind)
         let (begin, keys) = (store.lastPosition, try (0..<100).map { try RecordKey("k\($0)") })
         try await store.put(prices, "k50", "old")
@@ -149,7 +148,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     @Test(arguments: StoreKind.allCases)
-    func `takes its own cursors after starts in which nothing happened`(kind: StoreKind)
+    func `accepts its own cursors after many restarts without writes`(kind: StoreKind)
         async throws
     {
         let mesh = try TestMesh()
@@ -161,11 +160,11 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try store.resume(store.lastPosition, of: store.epoch) == store.lastPosition)
     }
 
-    /// Two stores that are told the same do the same, whatever lies under them.
+    /// The in-memory dictionary store serves as the reference model.
     @Test(
         .enabled(if: runsSlowTests), arguments: StoreKind.allCases.filter { $0 != .dictionary },
         StoreKind.seeds)
-    func `holds what the dictionary holds after any history`(kind: StoreKind, seed: UInt64)
+    func `agrees with the reference store after a random history`(kind: StoreKind, seed: UInt64)
         async throws
     {
         let mesh = try TestMesh()
@@ -212,10 +211,10 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 }
 
-@Suite struct `What is kept of superseded records` {
-    /// The bodies are empty, so proofs, identities and indexes are all that takes room.
+@Suite struct `The history of superseded records` {
+    /// The bodies are empty, so only proofs, hashes and indexes take space.
     @Test(.enabled(if: runsSlowTests))
-    func `stops taking room on the disk, with its proofs`() async throws {
+    func `stops growing on disk, including its proofs`() async throws {
         let mesh = try TestMesh()
         let store = try await mesh.centre(all)
         let writes = try (0..<1000).map { Write(.put, try RecordKey("k\($0)")) }
@@ -232,7 +231,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `is not proven anew for each overwrite, but where it goes`() async throws {
+    func `does not rewrite a commit's proof for each overwritten record`() async throws {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)
         let records = DictionaryRecords(root: mesh.root)
@@ -253,7 +252,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             previous = message.commits[0].header.id(in: mesh.root.meshID)
             #expect(try await store.take(message).stored == 1)
         }
-        // One row each for the new commits; the one of the import, with its proof, stays.
+        // Each new commit writes one row. The row of the imported commit is not rewritten.
         #expect(records.commitsWritten == before + 100)
     }
 }

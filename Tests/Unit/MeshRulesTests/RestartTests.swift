@@ -11,8 +11,9 @@ import Testing
 
 private let prices = Scope("prices@site/s1")!
 
-/// What a machine remembers between two processes, in a folder as systemd makes it.
-@Suite struct `A process that follows another` {
+/// A process leaves a mark of its progress in an in-memory folder like systemd's runtime directory.
+/// The next one continues its writer generation, and so its logs, only if the store matches it.
+@Suite struct `A restarted process` {
     private let mesh: TestMesh
     private let centre: Store
     private let identity: DataDirectory.Identity
@@ -46,7 +47,7 @@ private let prices = Scope("prices@site/s1")!
     }
 
     @Test(arguments: [(2000, true), (2001, false), (-2001, false)])
-    func `goes on unless the clock of the last one had skipped`(step: Int, goesOn: Bool)
+    func `continues the generation unless the clock had jumped`(step: Int, goesOn: Bool)
         async throws
     {
         defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -57,7 +58,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(try await (run("2").life == life) == goesOn)
     }
 
-    @Test func `goes on in its life, and leaves no log more`() async throws {
+    @Test func `continues the generation without adding a log`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         var lives: Set<Life> = []
         for price in 1...5 {
@@ -71,7 +72,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(try centre.consult { try $0.logs(of: prices) }.count == 1)
     }
 
-    @Test func `begins another where the power was gone, or another disk is there`() async throws {
+    @Test func `begins a new generation after a disk restore or a power loss`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let path = mesh.path(identity)
         let (store, first) = try await run("1")
@@ -81,7 +82,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(same == first)
         #expect(try await second.reconcile(with: centre) != nil)
         second.close()
-        // The disk of before: what it lacks is shown beside what is written now.
+        // The restored disk lacks the second write, which becomes a sibling of the third.
         try copy(path + ".kept", to: path)
         let (third, other) = try await run("3")
         #expect(other != first)
@@ -94,7 +95,7 @@ private let prices = Scope("prices@site/s1")!
         fourth.close()
     }
 
-    @Test func `begins another where one has begun from a copy of its disk`() async throws {
+    @Test func `begins a new generation on a copy from before the last start`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let path = mesh.path(identity)
         let (store, first) = try await run("1")
@@ -103,14 +104,14 @@ private let prices = Scope("prices@site/s1")!
         let (second, same) = try await run("2")
         #expect(same == first)
         second.close()
-        // As far as the other went, but by another way.
+        // The copy repeats the same write, but must not do so in the same log.
         try copy(path + ".kept", to: path)
         let (third, other) = try await run("2")
         #expect(other != first)
         third.close()
     }
 
-    @Test func `goes on only in a store that has all that the mark tells of`() {
+    @Test func `continues only if the store has reached the mark`() {
         let epoch: [UInt8] = [1, 2, 3, 4, 5, 6, 7, 8]
         let mark = StartMark(epoch: epoch, position: FeedPosition(column: 9), written: 7)
         func goesOn(_ epoch: [UInt8], _ position: UInt64, _ written: UInt64) -> Bool {
@@ -123,23 +124,23 @@ private let prices = Scope("prices@site/s1")!
             return start.life == Life(5) && start.written == written
         }
         #expect(goesOn(epoch, 9, 7))
-        // The process was killed before it could say so.
+        // The process was killed before it could update the mark.
         #expect(goesOn(epoch, 10, 8))
         #expect(!goesOn(epoch, 8, 7))
-        // Only a part of the disk was put back.
+        // Only a part of the disk was restored.
         #expect(!goesOn(epoch, 9, 6))
         #expect(!goesOn(epoch.reversed(), 9, 7))
         #expect(!goesOn([], 9, 7))
     }
 
-    @Test func `believes only a folder in memory that nobody else can write to`() throws {
+    @Test func `trusts only an intact mark in a private in-memory folder`() throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let files = FileManager.default
         let mark = StartMark(
             epoch: [1, 2, 3, 4, 5, 6, 7, 8], position: FeedPosition(column: 9), written: 7)
         let first = try #require(RuntimeFolder(folder))
         first.write(mark)
-        // Another process that is at work at the same time has none.
+        // A second process cannot use the folder at the same time.
         #expect(RuntimeFolder(folder) == nil)
         first.leave()
         #expect(RuntimeFolder(folder)?.read() == mark)

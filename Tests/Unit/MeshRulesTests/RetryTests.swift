@@ -92,6 +92,8 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
     (0..<count).map { "\(prefix)\($0)" }
 }
 
+/// A client that fails over sends the same idempotency key to two servers that have not synced. A
+/// counter's *cell* is one server's record of it, which lists its last 64 increments.
 @Suite struct `A write that two servers applied` {
     @Test(arguments: [true, false], [put("paid"), .delete])
     func `is replaced by what replaced either attempt`(isLate: Bool, next: Write.Effect)
@@ -116,7 +118,9 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         try await shop.expect(["shipped"])
     }
 
-    @Test func `does not undo the value that it overwrote without knowing the key`() async throws {
+    @Test func `restores a later value that it overwrote before the retry was recognised`()
+        async throws
+    {
         let shop = try await Shop()
         try await shop.send(put("open"), to: 1, key: "a")
         try await shop.send(put("paid"), to: 1, key: "b")
@@ -129,7 +133,9 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
     }
 
     @Test(arguments: [true, false])
-    func `keeps its order when a paused server reverses two`(hasHistory: Bool) async throws {
+    func `keeps the client's order when a paused server reverses two requests`(hasHistory: Bool)
+        async throws
+    {
         let shop = try await Shop()
         try await shop.send(put("open"), to: 1, key: "a")
         try await shop.send(put("paid"), to: 1, key: "b")
@@ -163,7 +169,9 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         (patch(#"{"state":"paid"}"#), [#"{"state":"paid","table":4}"#]),
         (put(#"{"note":1}"#), [#"{"note":1}"#]), (.delete, []),
     ])
-    func `of fields is replaced too`(next: Write.Effect, expected: [String]) async throws {
+    func `is replaced by a later write to the same fields`(next: Write.Effect, expected: [String])
+        async throws
+    {
         let shop = try await Shop()
         let first = patch(#"{"state":"open","table":4}"#)
         try await shop.send(first, to: 1, key: "a", in: cards)
@@ -172,7 +180,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         try await shop.expect(expected, in: cards)
     }
 
-    @Test func `of fields does not reach into an object that was created again`() async throws {
+    @Test func `adds no fields to an object that was deleted and created again`() async throws {
         let shop = try await Shop()
         try await shop.send(patch(#"{"old":1}"#), to: 1, key: "a", in: cards)
         try await shop.send(.delete, to: 1, key: "b", in: cards)
@@ -216,7 +224,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `counts once when three servers took more than a cell lists`() async throws {
+    func `counts once when three servers share more increments than a cell lists`() async throws {
         let shop = try await Shop()
         for server in 0..<3 { try await shop.sell(keys("all", 150), at: server) }
         try await shop.expect([#"{"value":-150}"#], in: stock)
@@ -257,7 +265,8 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         #expect(shop.servers.allSatisfy { $0.statistics.counts.retriesUnverified == 0 })
     }
 
-    @Test func `is not looked for again in the gaps of a backup`() async throws {
+    @Test func `is not searched for in history gaps that a restored backup contains`() async throws
+    {
         var shop = try await Shop()
         for server in [0, 1] {
             try await shop.sell(["both"] + keys("own\(server)-", 70), at: server)
@@ -274,7 +283,9 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
     }
 
     @Test(arguments: [carts, stock])
-    func `is reported when it arrives after the window`(scope: Scope) async throws {
+    func `is counted as unverified if it arrives after the idempotency window`(scope: Scope)
+        async throws
+    {
         var shop = try await Shop()
         let effect = scope == stock ? .increment(1) : put("open")
         try await shop.send(effect, to: 0, key: "a", in: scope)

@@ -8,7 +8,8 @@ import MeshStore
 import MeshTesting
 import MeshTrust
 
-/// The adapters of the port. Another one is a case here; no test changes for it.
+/// The storage backends that tests run on; `sealed` means encrypted at rest. A new backend needs
+/// only a case here.
 enum StoreKind: String, CaseIterable, Sendable {
     case sqlite, sealed, dictionary, postgres, sealedPostgres
 
@@ -52,7 +53,7 @@ enum StoreKind: String, CaseIterable, Sendable {
             records: records,
             notes: SQLiteNotes(path: mesh.path(identity) + "-notes"), identity: identity, lock: nil,
             seal: seal, wallMilliseconds: { 1_700_000_000_000 })
-        // The overlay is independent of encryption, so one kind covers both.
+        // PostgreSQL's overlay is independent of encryption, so one kind tests both features.
         if self == .sealedPostgres, let postgres = records as? PostgresRecords {
             try postgres.resetOverlay(isActive: true)
         }

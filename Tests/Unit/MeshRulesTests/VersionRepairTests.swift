@@ -6,6 +6,8 @@ import Testing
 
 @testable import MeshRules
 
+/// Several servers can apply the same retried request. A *reassertion* writes a later value again,
+/// so that it supersedes those stale attempts.
 @Suite struct `A reassertion whose original is no longer retained` {
     private func dot(_ node: UInt8, _ sequence: UInt64) throws -> Dot {
         let id = try #require(NodeID([UInt8](repeating: node, count: 32)))
@@ -21,7 +23,7 @@ import Testing
         return HeldVersion(dot: dot, id: .zero, record: record, merge: .register)
     }
 
-    @Test func `overrules a third attempt`() throws {
+    @Test func `still supersedes a further stale attempt`() throws {
         let (first, second, original) = (try dot(1, 1), try dot(2, 1), try dot(3, 2))
         let fingerprint = RequestFingerprint(bits: 7)
         let mark = Reassertion(

@@ -4,10 +4,10 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// The directory of the pages that hold discarded records.
+/// The directory of an archive of application records that a revocation or a fork has removed.
 ///
-/// The pages are marks, so they are written atomically with the discard, and lie in the file that
-/// an erasure scrubs.
+/// The records are grouped in pages, which are stored as local metadata. They are therefore written
+/// atomically with the removal, and lie in the file that an erasure overwrites.
 package struct DiscardArchive {
     package static let mark: String = "discarded"
     package static let period: Duration = .seconds(30 * 86_400)
@@ -30,7 +30,7 @@ package struct DiscardArchive {
 
     package static func mark(ofPage page: Int) -> String { "\(mark)/\(page)" }
 
-    /// Reports records as an incident, and keeps those that fit. The facts must include `mark`.
+    /// Reports records as an incident and archives those that fit. `metadataKey` must be loaded.
     static func add(
         _ versions: [HeldVersion], of scope: Scope, context: RuleContext,
         in work: inout Workspace

@@ -11,10 +11,10 @@ internal import MeshReplication
 struct ForkLosses {
     private enum Phase { case idle, readingHistory, readingKeys }
 
-    /// The most headers of a log that respond to one message.
+    /// The maximum number of headers per log that are sent in response to one message.
     private static let probesMax: Int = 32
 
-    /// This node's logs of which a fork was shown in this transaction.
+    /// This node's logs in which this transaction has detected a fork.
     private var forked: Set<LogName> = []
     /// Superseded records of this node's forked logs.
     var suspects: [LogName: [HeldVersion]] = [:]
@@ -84,7 +84,7 @@ struct ForkLosses {
         return needs
     }
 
-    /// The mark holds the time at which the fork was found, and the archived sequence numbers.
+    /// Under this key are the time when the fork was found and the archived sequence numbers.
     private static func mark(of log: LogName) -> String {
         "forked/\(log.scope)/\(log.author.life.value)"
     }
@@ -107,8 +107,8 @@ struct ForkLosses {
         work.setMark(Self.mark(of: log), to: writer.bytes)
     }
 
-    /// The branches may part before the first known contradiction. Only a successor with an older
-    /// timestamp betrays a loss there.
+    /// Whether another node may have superseded a record unseen. The branches may diverge before
+    /// the first known contradiction; there, only a successor with an older timestamp reveals it.
     private static func isLost(
         _ held: HeldVersion, of log: LogName, forkFound: UInt64, in work: Workspace
     ) -> Bool {

@@ -3,7 +3,8 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// What expiry adds to a record.
+/// Adds expiry information to a write. An *automatic* record is one that no client asked for: the
+/// tombstone of an expired key, or an unchanged field that is repeated with a new lifetime.
 extension PartialWrite {
     func with(_ lifetime: Lifetime?, isAutomatic: Bool = false) -> PartialWrite {
         var write: PartialWrite = self
@@ -16,7 +17,8 @@ extension PartialWrite {
         (lifetime == nil ? 0 : Lifetime.fieldByteCount) + (isAutomatic ? 3 : 0)
     }
 
-    /// An automatic record does not name its request, which peers would date by its old timestamp.
+    /// An automatic record omits the request's idempotency key, because peers would take its
+    /// inherited timestamp for the time of the request.
     func extensions(ofRequest request: Extensions) -> Extensions {
         var all: Extensions = request
         if isAutomatic {
@@ -26,8 +28,8 @@ extension PartialWrite {
         return lifetime.map { all.setting($0.field) } ?? all
     }
 
-    /// An automatic record keeps the timestamp of what it replaces, so that every release shows a
-    /// concurrent write in its place. Any other record returns nil.
+    /// An automatic record keeps the timestamp of the version that it replaces, so that a
+    /// concurrent write wins over it in every release. Returns nil for other records.
     func inheritedStamp(from live: @autoclosure () -> [HeldVersion]) -> HybridTime? {
         guard isAutomatic else { return nil }
         return live().filter { part.isEmpty || $0.record.part == part }.map(\.record.stamp).max()

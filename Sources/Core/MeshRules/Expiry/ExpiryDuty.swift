@@ -35,7 +35,7 @@ package struct ExpiryDuty: Sendable {
     package func mayExpire(writtenBy writer: NodeID, home: String, overdue: Duration) -> Bool {
         var left: Duration = overdue
         if home != site, let servers = peers[home] {
-            // A site that was not heard since the deadline may have renewed the key.
+            // A site that has not synchronised since the deadline may have renewed the key.
             guard servers.contains(where: { ($0.syncAge ?? overdue) < overdue }) else {
                 return false
             }

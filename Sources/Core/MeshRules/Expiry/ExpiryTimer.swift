@@ -10,15 +10,15 @@ package struct ExpiryTimer: Equatable, Sendable {
     private static let retryDelays: ClosedRange<UInt64> = 1000...600_000
 
     package let scope: Scope
-    /// This leads to the key, which must not be stored where an erasure does not reach.
+    /// Identifies a record of the key. The key itself is not stored, because erasures skip timers.
     package private(set) var dot: Dot
     private let lifetime: [UInt8]
     /// The running time at which the time to live has certainly passed.
     private var due: UInt64
-    /// The running time at which to look at the key.
+    /// The running time at which to check the key.
     package private(set) var wake: UInt64
-    /// The confirmed time at which to look at it, which accounts for time spent switched off.
-    /// It is zero until the clock is confirmed, and nil once the timer is due.
+    /// The confirmed wall-clock time at which the timer is due, which accounts for downtime. It is
+    /// zero until the clock is confirmed, and nil once the timer is due.
     package private(set) var date: UInt64?
 
     /// Continues `earlier` unless the key was renewed.

@@ -4,7 +4,7 @@ package import MeshCore
 internal import MeshCrypto
 package import MeshReplication
 
-/// The lifetimes of a key that expires, which it does only if all its live values have one.
+/// The combined times to live of a key. A key expires only if all its live values have one.
 package struct KeyLifetime: Sendable {
     private let all: Set<Lifetime>
     /// The lifetime that ends last on its writer's clock.
@@ -34,7 +34,8 @@ package struct KeyLifetime: Sendable {
     /// The longest time to live.
     var milliseconds: UInt64 { UInt64(all.map(\.seconds).max() ?? last.seconds) * 1000 }
 
-    /// A renewal changes this. A reassertion, or a patch that keeps the lifetime, does not.
+    /// A hash of the lifetimes. A renewal changes it, but a rewrite with the same lifetime does
+    /// not.
     var id: [UInt8] {
         let bytes: [UInt8] = all.sorted().flatMap { $0.field.bytes }
         return Array(Blake2b.hash(bytes).array.prefix(8))

@@ -3,9 +3,10 @@
 internal import MeshCore
 package import MeshReplication
 
-/// Says which erasures of a scope a consumer has received: the oldest `count`.
+/// Tracks which of a scope's erasures (an operator's orders to destroy keys) a feed consumer has
+/// received: the oldest `count`.
 package struct ErasureProgress: Hashable, Sendable {
-    /// The name of its entry.
+    /// The name under which the consumer stores this value.
     static let name: String = "erasures"
 
     private var count: UInt64 = 0

@@ -5,7 +5,6 @@ package import MeshReplication
 
 /// An event for a consumer of the paged feed.
 package struct FeedItem: Sendable {
-    /// What happened.
     package enum Kind: Sendable {
         /// A log entry or the state of a key. `version` is nil if the key has no record left.
         case change(RecordKey, version: StoredVersion?, state: KeyState, origin: WriteOrigin?)
@@ -23,9 +22,7 @@ package struct FeedItem: Sendable {
 
     /// See `EventID`.
     package let id: String
-    /// The scope.
     package let scope: Scope
-    /// What happened.
     package let kind: Kind
 
     /// An entry of a log, among the live versions of its key.
@@ -37,7 +34,7 @@ package struct FeedItem: Sendable {
             origin: WriteOrigin(entry.record.extensions))
     }
 
-    /// The state that the live versions of a key make.
+    /// The state of a key, merged from its live versions.
     package init(stateOf key: KeyName, _ versions: [StoredVersion], generation: UInt64) {
         let state = KeyState(key.key, versions)
         id = EventID.state(of: key.key, in: key.scope, etag: state.etag, generation: generation)
@@ -45,7 +42,6 @@ package struct FeedItem: Sendable {
         kind = .change(key.key, version: state.versions.first, state: state, origin: state.origin)
     }
 
-    /// The retraction of a log's records after `last`.
     package init(retractionAfter last: Dot, in scope: Scope) {
         (id, self.scope) = (EventID.retraction(after: last, in: scope), scope)
         kind = .retraction(last)

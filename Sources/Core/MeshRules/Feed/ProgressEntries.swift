@@ -2,9 +2,8 @@
 
 package import MeshCore
 
-/// The text of progress entries: unsigned numbers in base 36, joined by dots.
+/// Encodes the progress that a feed consumer stores: unsigned base-36 numbers, joined by dots.
 package enum ProgressText {
-    /// Encodes numbers.
     package static func encode(_ numbers: UInt64...) -> String {
         numbers.map { String($0, radix: 36) }.joined(separator: ".")
     }
@@ -27,7 +26,6 @@ package struct LogTag: Hashable, Sendable {
     let node: UInt64
     let life: Life
 
-    /// Abbreviates an author.
     package init(_ author: Author) {
         (node, life) = (ProgressText.abbreviation(of: author.node.array), author.life)
     }
@@ -64,7 +62,7 @@ struct LogProgress: Hashable, Sendable {
 
 /// The part of a consumer's progress that concerns a scope as a whole.
 struct ScopeMarker: Hashable, Sendable {
-    /// The name of its entry.
+    /// The name under which the consumer stores this value.
     static let name = "scope"
 
     struct Flags: OptionSet, Hashable {

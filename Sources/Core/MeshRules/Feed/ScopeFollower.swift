@@ -14,7 +14,7 @@ package struct ScopeSurvey {
 
     /// - Parameters:
     ///   - heads: In the order in which the logs are to be scanned.
-    ///   - writer: This server in its current life.
+    ///   - writer: This server in its current writer generation.
     package init(
         heads: [(log: LogName, head: LogHead)], sealed: [Author: UInt64], revoked: RevokedLogs,
         isRepairing: Bool, writer: Author
@@ -24,12 +24,14 @@ package struct ScopeSurvey {
     }
 }
 
-/// Decides which events one connection receives for one scope.
+/// Decides which events of one scope a connection to the change feed receives.
 ///
-/// The scope's logs are scanned from the consumer's frontiers up to the cursor. After that, its
-/// records come from the feed. The article `FeedProgress` explains the rules.
+/// A consumer that comes from another server brings a frontier for each log. The follower first
+/// scans the logs from those frontiers up to the cursor, and then streams from the local feed. If
+/// this server lags so that the consumer's state would regress, it waits. If the wait times out or
+/// the histories differ, it sends a *reset*: the whole scope. See the article `FeedProgress`.
 package struct ScopeFollower: Sendable {
-    /// How long a scope waits without news for records that its consumer already has.
+    /// How long to wait without progress for records that the consumer has and this server lacks.
     package static let patience = Duration.seconds(60)
     /// The same for a scope of which this server holds nothing, as while it is being filled.
     package static let patienceWhenEmpty = Duration.seconds(3600)
@@ -117,7 +119,7 @@ package struct ScopeFollower: Sendable {
             try progress.compare(with: survey.heads, sealed: survey.sealed, commit: commit)
             && progress.highest(of: survey.writer) <= written
         var items = cuts.map { FeedItem(retractionAfter: $0, in: scope) }
-        // A reset that this connection began goes on unless there is a new cause.
+        // A reset that this connection began continues, unless there is a new cause.
         let needsReset =
             !cuts.isEmpty || !isSame || progress.wouldRegress
             || (progress.isResetting && phase != .streaming)
@@ -151,7 +153,7 @@ package struct ScopeFollower: Sendable {
 
     // MARK: Scanning
 
-    /// The record after which the scan goes on; nil if there is nothing to scan.
+    /// The record after which the scan continues; nil if there is nothing to scan.
     package var scanPosition: Dot? {
         unscanned.last.map { Dot(author: $0, sequence: scanned ?? progress.frontier(of: $0)) }
     }
@@ -244,7 +246,7 @@ package struct ScopeFollower: Sendable {
         !progress.isAttached && progress.covers(version.dot)
     }
 
-    /// Sends each named log entry once, and each state with the last of its versions.
+    /// Sends a retried log entry only once, and a key's state only with the last of its versions.
     private func item(
         _ version: StoredVersion, of versions: [StoredVersion],
         wasPassed: (StoredVersion) -> Bool, willFollow: (StoredVersion) -> Bool

@@ -3,11 +3,13 @@
 package import MeshCore
 package import MeshTrust
 
-/// What one consumer has received of one scope, in terms that every server understands.
+/// What one change-feed consumer has received of one scope. It consists of sequence numbers per
+/// log, so it is valid at every server, whereas a cursor is a position in one server's feed.
 ///
-/// The article `FeedProgress` explains the rules.
+/// A *state* is the merged value of a key, as opposed to a log entry. A *reset* sends the whole
+/// scope again. The article `FeedProgress` explains the rules.
 package struct ScopeProgress: Sendable {
-    /// What the consumer's cursor is worth at this server.
+    /// Whether this server can use the consumer's cursor.
     package enum Cursor: Sendable {
         /// The feed continues from it.
         case valid
@@ -66,7 +68,7 @@ package struct ScopeProgress: Sendable {
 
     /// Whether this server lacks records that the consumer has received.
     package var isAhead: Bool { !lagging.isEmpty }
-    /// Part of the ids of states.
+    /// A counter in the event ids of states. It is unrelated to writer generations.
     package var generation: UInt64 { marker.generation }
     /// Whether the consumer has received everything up to the cursor.
     package var isAttached: Bool { marker.flags.contains(.isAttached) }
@@ -144,7 +146,8 @@ package struct ScopeProgress: Sendable {
     /// Finds the logs in which this server lags behind the consumer.
     ///
     /// - Parameters:
-    ///   - sealed: How far seals list each log. A sealed log without a head has no live records.
+    ///   - summarised: How far lineage summaries cover each log. If such a log has no head, it has
+    ///     no live records.
     ///   - commit: The id of the commit that holds a record; nil if it is no longer stored.
     /// - Returns: False if the consumer has read another history of a log.
     package mutating func compare(

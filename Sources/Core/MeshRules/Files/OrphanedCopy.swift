@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Decides when a server deletes a copy of a file that no head needs. See the article `FileFormat`.
+/// Decides when a server deletes an uploaded copy of a file that no head refers to.
+///
+/// A copy consists of chunk records and a marker record, and a head is the record that publishes it
+/// under the file's key. See the article `FileFormat`.
 package struct OrphanedCopy: Sendable {
     /// Who wrote the copy's marker.
     package enum Writer: Sendable {

@@ -2,7 +2,8 @@
 
 package import MeshCore
 
-/// Recognises a clone by its beacons, or because the two keep superseding each other's presence.
+/// Detects a clone, which is a second process with this server's key, by its discovery beacons or
+/// because the two keep superseding each other's liveness announcements.
 ///
 /// A server that restarts with a slow clock supersedes its predecessor too, but only a few times.
 package struct CloneWatch: Sendable {
@@ -14,7 +15,7 @@ package struct CloneWatch: Sendable {
 
     package init() {}
 
-    /// - Parameter sightings: The total of other processes' beacons and presences under this key.
+    /// - Parameter sightings: The total of other processes' beacons and announcements so far.
     package mutating func seesClone(sightings: UInt64, now: Instant) -> Bool {
         guard sightings > total else { return false }
         total = sightings

@@ -3,9 +3,9 @@
 package import MeshCore
 internal import MeshReplication
 
-/// The damage that a server has found and not yet published.
+/// The incidents that a server has detected and not yet published.
 package struct Findings: Sendable {
-    /// A transaction that finds damage saves the findings here, so that a crash loses none.
+    /// A transaction saves its findings under this key, so that a crash loses none.
     package static let mark: String = "incidents"
     private static let countersMax: Int = 10_000
 
@@ -16,7 +16,7 @@ package struct Findings: Sendable {
 
     package init() {}
 
-    /// The mark is never cleared, because publishing the same damage again changes nothing.
+    /// The stored value is never cleared, because publishing an incident again changes nothing.
     package init(mark: [UInt8], now: UInt64) throws(WireError) {
         var reader: WireReader = WireReader(mark)
         while reader.left > 0 {

@@ -3,7 +3,10 @@
 package import MeshCore
 internal import MeshReplication
 
-/// Tells an oversold counter from one that was allowed to fall below zero.
+/// Distinguishes an oversold counter from one that was allowed to fall below zero.
+///
+/// Each server writes its own cell of a counter. A decrement *with a floor* may spend only that
+/// server's rights, which should keep the total from becoming negative.
 package enum FloorBreach {
     /// This record extension says that the last decrement of the cell's server had a floor.
     static let field: Extensions.Field = Extensions.Field(tag: 140, bytes: [])

@@ -3,7 +3,9 @@
 package import MeshCore
 package import MeshReplication
 
-/// Damage of one kind to the writes of one server. The article `RecordFormat` has the layout.
+/// A report to the operator that the writes of one server have suffered one kind of damage.
+///
+/// Servers detect incidents independently and merge them. See the article `RecordFormat`.
 package struct Incident: Hashable, Sendable {
     /// Raw values are part of the API and of the record.
     package enum Kind: String, CaseIterable, Sendable {
@@ -38,7 +40,7 @@ package struct Incident: Hashable, Sendable {
     package var acknowledgedAt: UInt64?
     package var reporters: Set<NodeID> = []
     package private(set) var items: [Item] = []
-    /// Each affected record has one point, which is the same on every server.
+    /// Each affected record maps to the same number on every server, so a merge counts it once.
     private var points: RangeSet<UInt64> = RangeSet()
 
     package init(_ kind: Kind, of server: NodeID) {
@@ -124,7 +126,7 @@ package struct Incident: Hashable, Sendable {
         return all
     }
 
-    /// What has to replace the stored incident; nil if that knows all of this damage.
+    /// Returns the replacement for the stored incident; nil if this one adds nothing to it.
     package func updating(_ stored: Incident?) -> Incident? {
         guard let stored else { return self }
         let all: Incident? = Self.merged([self, stored])

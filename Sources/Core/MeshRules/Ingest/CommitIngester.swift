@@ -176,9 +176,9 @@ struct CommitIngester {
         return certificates
     }
 
-    /// A run skips the commits behind the frontier, unless its log is sealed. A sealed log may be
-    /// left out of the digests here, so anti-entropy would never compare its records. Its runs are
-    /// therefore validated and answered like fills.
+    /// A run skips the commits behind the frontier, unless a lineage summary covers its log. Such a
+    /// log may be left out of the digests here, so anti-entropy would never compare its records.
+    /// Its runs are therefore handled like fills.
     private func skipsKnownCommits(_ message: CommitsMessage, in work: Workspace) -> Bool {
         message.isRun && !work.lives(in: message.scope).isSealed(message.author, through: 1)
     }

@@ -78,7 +78,7 @@ struct CommitValidator {
         guard let verified = received.verified(at: index, in: root.meshID) else {
             throw .refused(.badSignature)
         }
-        // A seal summarises logs that may be gone, and a counter's cell lists what it counts.
+        // A lineage summary lists logs that may be gone, and a counter cell lists what it counts.
         if !header.author.life.isSeal, permit.merge != .counter {
             for end in header.inheritedEnds { try requireKnown(end, of: header.scope, in: work) }
         }
@@ -146,7 +146,7 @@ struct CommitValidator {
     private func requireKnown(_ dot: Dot, of scope: Scope, in work: Workspace) throws(Obstacle) {
         let log = LogName(scope: scope, author: dot.author)
         if work.head(log).provenTo >= dot.sequence { return }
-        // A seal that has lost a fork may have been the only proof.
+        // A lineage summary that has lost a fork may have been the only proof.
         let lives: Lives = work.lives(in: scope)[node: dot.author.node]
         if lives.sealedEnd(of: dot.author.life) >= dot.sequence || lives.hasForkedSeal { return }
         // Nothing will arrive beyond a revocation's cutoff. Up to it, the operator's signature

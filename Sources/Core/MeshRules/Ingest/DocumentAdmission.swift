@@ -5,13 +5,14 @@ package import MeshCore
 internal import MeshReplication
 internal import MeshTrust
 
-/// Judges records whose body is a document of the mesh.
+/// Validates records whose body is a system document, such as a release or a revocation.
 ///
-/// What makes a release or a revocation valid is not who brought it but the signatures in it, so
-/// every server may pass it on and none can make one up. A policy's record is the centre's, and its
-/// policy an operator's.
+/// The signatures inside the document make it valid, whoever wrote the record. So every server may
+/// relay one, and none can forge one. A policy is signed by an operator, but only the centre writes
+/// its record.
 package enum DocumentAdmission {
-    /// Whether records of a scope stand by signatures of their own.
+    /// Whether a scope's records carry their own signatures, and so survive their author's
+    /// revocation.
     package static func appliesTo(_ scope: Scope) -> Bool {
         scope.namespace == ContentSpecification.namespace
             || scope.namespace == Revocation.namespace || scope.namespace == Inventory.namespace
@@ -19,8 +20,7 @@ package enum DocumentAdmission {
             || scope.namespace == FleetChange.namespace
     }
 
-    /// Whether a key of the mesh's own namespace is one of policies: all that are signed stand
-    /// there.
+    /// Whether a key holds a namespace's signed policies, all of which share that one key.
     static func isOfPolicies(_ key: RecordKey) -> Bool {
         key.utf8.starts(with: Array("namespaces/".utf8))
     }

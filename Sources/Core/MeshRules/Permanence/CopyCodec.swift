@@ -4,7 +4,7 @@ internal import MeshContent
 package import MeshCore
 internal import MeshReplication
 
-/// Wraps a permanent record in a record of a site's `_status` scope.
+/// Wraps a copy of a `PermanentRecord`, such as a policy, in a record of a site's `_status` scope.
 ///
 /// Both the site and the centre may write that scope, and every release replicates it.
 package enum CopyCodec {

@@ -5,7 +5,7 @@ internal import MeshCrypto
 internal import MeshReplication
 package import MeshTrust
 
-/// A record that stays in force when the log that carried it is cut, forked or restored.
+/// A record that stays in force when the log that carried it is revoked, forked or rolled back.
 ///
 /// Each one is signed by an operator or only denies access, so a stolen server gains no way to
 /// destroy data. The article `PermanentRecords` is the specification.
@@ -82,7 +82,7 @@ package struct PermanentRecord: Hashable, Sendable {
     /// The write that stores it in its own scope again.
     package var write: Write { Write(.put, name.key, contentType: kind.contentType, body: body) }
 
-    /// For a token revocation, where the token is.
+    /// For a token revocation, the key of the revoked token.
     package var revokedToken: KeyName? {
         guard kind == .tokenRevocation else { return nil }
         let bytes: [UInt8] = AppToken.prefix + name.key.utf8.dropFirst(kind.keyPrefix.count)

@@ -5,7 +5,8 @@ package import MeshCrypto
 internal import MeshReplication
 package import MeshTrust
 
-/// A permanent record outside its own scope, with what a reader needs to verify it.
+/// A copy of a record that must survive the loss of its log (a `PermanentRecord`). It is stored in
+/// another scope, together with what a reader needs to verify it.
 package struct RecordCopy: Sendable {
     /// A central server's signature of a token revocation, which no operator signs.
     ///

@@ -4,7 +4,8 @@ package import MeshCore
 internal import MeshReplication
 package import MeshTrust
 
-/// Decides where one server must make sure that a permanent record is stored.
+/// Decides where a server stores copies of a record that must survive the loss of its log, such as
+/// a policy or an erasure. See `PermanentRecord`.
 package struct RecordPlacement: Sendable {
     package enum Target: Hashable, Sendable {
         /// The record's own scope, which lacks it.
@@ -87,7 +88,7 @@ package struct RecordPlacement: Sendable {
                 chosen.append(.backup(site: candidate))
             }
         }
-        // A partition may have few sites, but it shares the centre's own with the other partitions.
+        // A shard of the centre may serve few sites, but all shards share the centre's own site.
         let shared: String = own.ticket.appSite
         if chosen.count < Self.backupSiteCount, own.ticket.isCentral, shared != own.ticket.site,
             site != nil, site != shared

@@ -3,7 +3,8 @@
 package import MeshCore
 package import MeshReplication
 
-/// Decides which sequence numbers of a scope a central server lists. It reads each log in order.
+/// Selects the records that a central server adds to a scope's purge lists, which instruct all
+/// replicas to remove them. The caller passes it the rows of each log in order.
 package protocol PurgePlan {
     /// Takes the next row of a log. Returns false if the rest of that log is too young.
     ///
@@ -13,7 +14,7 @@ package protocol PurgePlan {
     /// Notes that a log has no further row.
     mutating func finish(_ author: Author, frontier: UInt64)
 
-    /// What to list.
+    /// The sequence numbers to add to the purge lists.
     var additions: [Author: SequenceSet] { get }
 
     /// See `ScopeLists.misdated`.
@@ -26,15 +27,14 @@ extension PurgePlan {
 
 /// Lists log entries that the centre has held for the retention period.
 ///
-/// Only stored rows are listed, so an entry that has not reached the centre never expires. Both
-/// the arrival and the writer's stamp must be old enough, so one wrong clock expires nothing.
+/// Only stored rows are listed, so an entry that has not reached the centre never expires. Both the
+/// arrival and the writer's timestamp must be old enough, so one wrong clock expires nothing.
 package struct ExpiryPlan: PurgePlan {
     private let rule: PurgeRule
     private let period: Duration
     package private(set) var additions: [Author: SequenceSet] = [:]
     package private(set) var misdated: [Author: SequenceSet] = [:]
 
-    /// Starts a plan.
     package init(_ rule: PurgeRule, period: Duration) { (self.rule, self.period) = (rule, period) }
 
     package mutating func add(_ row: StoredRow, versions: () throws -> KeyState?) -> Bool {

@@ -29,7 +29,6 @@ package struct FeedTimeline: Hashable, Sendable {
         }
     }
 
-    /// The stored form.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         for sample in samples {
@@ -60,7 +59,7 @@ package struct FeedTimeline: Hashable, Sendable {
         samples.first { position <= $0.end }?.age(at: now) ?? .zero
     }
 
-    /// The last position that is known to be of some age.
+    /// The last position that is known to be at least `age` old.
     package func position(aged age: Duration, at now: UInt64) -> FeedPosition {
         samples.last { $0.age(at: now) >= age }?.end ?? .beginning
     }

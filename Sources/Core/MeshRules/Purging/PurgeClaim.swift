@@ -3,17 +3,20 @@
 package import MeshCore
 package import MeshReplication
 
-/// A site server's request that the centre list records again which it has verified as obsolete.
+/// A site server's request that the centre put obsolete records back on its purge lists.
+///
+/// Purge lists name the records that all replicas remove. They are lost if the central server that
+/// wrote them is revoked, and a stale replica could then bring those records back.
 package struct PurgeClaim: Sendable {
     /// What a central server knows of the claimed records.
     package struct Evidence {
-        /// It has seen these in a list.
+        /// The records that it has seen in a purge list.
         package var onceListed = DotSet()
-        /// Its logs reach this far.
+        /// The records within the frontiers of its logs.
         package var known = DotSet()
-        /// It has rows for these, live or not.
+        /// The records for which it has rows, live or not.
         package var stored = DotSet()
-        /// These are the claimant, and the authors that have left or are revoked.
+        /// The claimant, and the authors that have left or are revoked.
         package var represented: Set<NodeID> = []
         /// How long the claim has waited here.
         package var age: Duration = .zero
@@ -66,9 +69,9 @@ package struct PurgeClaim: Sendable {
         Write(.put, try Self.key(of: scope, by: node), contentType: Self.contentType, body: encoded)
     }
 
-    /// The claimant may be stolen, so its word alone lists nothing.
+    /// Checks the claim against the centre's own knowledge, since the claimant may be compromised.
     ///
-    /// - Returns: what to list, and whether the centre refuses all the rest.
+    /// - Returns: The records to list, and whether the rest is refused for good.
     package func judge(_ evidence: Evidence) -> (confirmed: DotSet, isFinal: Bool) {
         let seen: DotSet = entries.intersection(evidence.onceListed)
         let absent: DotSet = entries.subtracting(seen).subtracting(evidence.stored)

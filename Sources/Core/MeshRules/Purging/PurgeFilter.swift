@@ -6,6 +6,9 @@ internal import MeshReplication
 internal import MeshTrust
 
 /// Keeps purged and erased records from coming back in a peer's commits.
+///
+/// It removes a record if an operator's erasure covers it, or if retention allows that and the
+/// record is on a purge list. A *barrier* holds the entries of purge lists that were lost.
 struct PurgeFilter {
     private let root: RootDocument
     private let erasures: [Scope: ErasureSet]

@@ -4,7 +4,9 @@ package import MeshCore
 internal import MeshCrypto
 package import MeshReplication
 
-/// One bounded step of a sweep. A row that has changed since the sweep read it is left alone.
+/// One bounded step of a sweep, which removes the records that purge lists or erasures name.
+///
+/// A row that has changed since the sweep read it is left alone.
 package enum PurgeJob: Sendable {
     /// Hides or removes rows within a range of a log, and drops the commits that have none left.
     case rows(LogName, ClosedRange<UInt64>, [(row: StoredRow, action: PurgeRule.Action)])
@@ -21,7 +23,7 @@ package enum PurgeJob: Sendable {
     /// Stores the purger's progress.
     case mark(String, [UInt8])
 
-    /// Stands for the purge lists as the successor of hidden rows. No node has this identity.
+    /// A hidden row is stored as superseded by this dot. No real node has its ID.
     package static let hider = Dot(author: Author(node: NodeID(.zero), life: Life(0)), sequence: 1)
 
     /// Adds what `apply` reads.

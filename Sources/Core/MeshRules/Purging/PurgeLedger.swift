@@ -3,7 +3,11 @@
 package import MeshCore
 package import MeshReplication
 
-/// What one server knows about the listed records of a scope, whatever becomes of the lists.
+/// A server's local history of a scope's purge lists, which name the records that replicas remove.
+///
+/// Lists vanish when the central server that wrote them is revoked, and they may have been forged.
+/// Entries that this server has verified as obsolete stay purged, and it asks the centre to list
+/// them again with a `PurgeClaim`. Other entries stay purged only for a short *hold*.
 ///
 /// The article `Purging` has the rules, under "Lost lists". Times are milliseconds since 1970.
 package struct PurgeLedger: Hashable, Sendable {
@@ -82,7 +86,7 @@ package struct PurgeLedger: Hashable, Sendable {
         let hasLostMore: Bool = !lost.union(withdrawn).subtracting(before).isEmpty
         lostAt = hasLostMore ? rule.now : lostAt.map { min($0, rule.now) }
         if !isHolding(under: rule) {
-            // The doubted values are restored, and no claim may hide them again.
+            // The disputed values are restored, and no claim may hide them again.
             (doubted, withdrawn) = (doubted.subtracting(withdrawn), withdrawn.subtracting(doubted))
         }
         if timeSinceLoss(at: rule.now) ?? .zero >= Self.claimPeriod {
@@ -90,7 +94,7 @@ package struct PurgeLedger: Hashable, Sendable {
         }
     }
 
-    /// Records listed entries of which only the list says that they are obsolete.
+    /// Records listed entries that this server cannot confirm to be obsolete.
     package mutating func doubt(_ entries: DotSet, at now: UInt64) {
         if entries.isEmpty { return }
         let fresh: DotSet = entries.subtracting(verified).subtracting(doubted)
@@ -116,7 +120,7 @@ package struct PurgeLedger: Hashable, Sendable {
         updateBatches { $0.subtracting(due) }
     }
 
-    /// Gives up the claimed entries that the centre has not listed. A hold covers a late list.
+    /// Gives up the claimed entries that the centre has not listed, after a hold for a late list.
     package mutating func closeClaim(at now: UInt64) {
         let refused: DotSet = claimed.intersection(lost)
         claimed = DotSet()
@@ -125,13 +129,13 @@ package struct PurgeLedger: Hashable, Sendable {
         (withdrawn, lostAt) = (withdrawn.union(refused), now)
     }
 
-    /// Forgets the lost entries that a revocation has cut from their logs.
+    /// Forgets the lost entries that lie beyond a revocation's cutoff.
     package mutating func forgetLost(outside known: DotSet) {
         verified = verified.subtracting(lost.subtracting(known))
         lost = lost.intersection(known)
     }
 
-    /// Returns whether a central server was revoked since the last call, while entries are doubted.
+    /// Returns true if entries are disputed and a central server was revoked since the last call.
     package mutating func note(revokedCentres count: Int) -> Bool {
         UInt64(count) > exchange(&revokedCentres, with: UInt64(count)) && !doubted.isEmpty
     }

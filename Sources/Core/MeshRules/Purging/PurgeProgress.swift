@@ -2,19 +2,19 @@
 
 internal import MeshCore
 
-/// When a server last listed and swept one scope. It is stored with the records.
+/// When a server last ran the two phases of retention for a scope: *listing* the obsolete records,
+/// and *sweeping* the listed ones from its store. It is stored with the records.
 package struct PurgeProgress: Hashable, Sendable {
     /// A finished round.
     package struct Round: Hashable, Sendable {
         /// Milliseconds since 1970.
         fileprivate var at: UInt64 = 0
-        /// A hash of the documents that the round followed.
+        /// A hash of the documents on which the round was based.
         fileprivate var input: [UInt8] = []
 
         /// A round that has not happened.
         package init() {}
 
-        /// A round that followed `input` at a time.
         package init(at: UInt64, input: [UInt8]) { (self.at, self.input) = (at, input) }
 
         /// The time until the next round. New input or a clock that went back makes it due.
@@ -36,7 +36,6 @@ package struct PurgeProgress: Hashable, Sendable {
         sweep = (try? Round(at: reader.u64(), input: reader.short())) ?? Round()
     }
 
-    /// The stored form.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         for round in [listing, sweep] {

@@ -4,7 +4,10 @@ internal import MeshCore
 package import MeshReplication
 package import MeshTrust
 
-/// What a namespace's policies let purge lists do at one time. See the article `Purging`.
+/// Applies a namespace's retention policies, at one point in time, to listed records.
+///
+/// The centre publishes purge lists of obsolete records. Each server uses this rule to decide
+/// whether and when it removes them. See the article `Purging`.
 package struct PurgeRule: Sendable {
     /// What becomes of a stored record.
     package enum Action: Sendable {
@@ -24,7 +27,8 @@ package struct PurgeRule: Sendable {
     package let isEnabled: Bool
     /// Milliseconds since 1970 on this server's clock.
     package let now: UInt64
-    /// Dates positions that are ahead of the clock. Without it, the record's stamp does.
+    /// Dates feed positions that are ahead of the clock. Without it, the record's timestamp is
+    /// used.
     package var timeline: FeedTimeline?
     /// A log entry with a timestamp up to this time since 1970 was due under an earlier policy.
     private let expiredThrough: Duration?
@@ -94,9 +98,9 @@ package struct PurgeRule: Sendable {
             && arrived.age(at: now) < min(grace, Self.day)
     }
 
-    /// Whether a record's stamp lets it expire after a period.
+    /// Whether a record's timestamp lets it expire after a period.
     ///
-    /// A stamp in the future says nothing about its age: one of the two clocks is wrong.
+    /// A timestamp in the future says nothing about its age: one of the two clocks is wrong.
     package func stamp(of record: Record, allows period: Duration) -> Bool {
         age(of: record) >= period
             || .milliseconds(max(now, record.stamp.milliseconds) - now) > Self.day

@@ -3,7 +3,8 @@
 package import MeshCore
 package import MeshReplication
 
-/// All purge lists of one scope, as a server holds them.
+/// All purge lists of one scope. A purge list is a replicated record in which the centre names the
+/// sequence numbers that every server should remove.
 package struct ScopeLists: Sendable {
     /// A list would not fit in a record.
     package struct Overflow: Error {}
@@ -56,7 +57,7 @@ package struct ScopeLists: Sendable {
         return try requests(writing: grown, knownCount: knownCount)
     }
 
-    /// The requests that remove every other sequence number from the lists.
+    /// The requests that remove all sequence numbers except `kept` from the lists.
     package func requests(
         keeping kept: DotSet, knownCount: UInt64
     ) throws(Overflow) -> [WriteRequest] {

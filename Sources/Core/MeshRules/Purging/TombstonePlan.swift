@@ -3,12 +3,12 @@
 package import MeshCore
 package import MeshReplication
 
-/// Lists old tombstones together with everything that they can have superseded.
+/// Puts old tombstones on the purge lists, together with everything that they can have superseded.
 ///
-/// A server that has missed a tombstone then learns from the list that its value is obsolete, so
-/// it may be offline for any time. See the article `Purging`.
+/// A server that has missed a tombstone then learns from the list that its value is obsolete, so it
+/// may be offline for any time. See the article `Purging`.
 package struct TombstonePlan: PurgePlan {
-    /// The most deleted keys of one round.
+    /// The maximum number of deleted keys in one round.
     package static let keysMax = 100_000
 
     private struct Log {

@@ -2,20 +2,17 @@
 
 internal import MeshCore
 
-/// Where a change stands in a store's feed. Positions are handed out in the order of commit.
+/// The position of a change in one store's change feed. Positions are assigned in commit order.
 ///
-/// Followers compare positions and carry them as text. They cannot count with them: positions have
-/// gaps. Only the adapters of the port see the number, which `tools/lint/run` checks.
+/// Consumers compare positions and store them as text. Positions have gaps, so they cannot be used
+/// to count changes. Only storage backends may use the number, which `tools/lint/run` checks.
 package struct FeedPosition: Hashable, Comparable, Sendable {
-    /// Before everything.
     package static let beginning = FeedPosition(column: 0)
-    /// After everything.
     package static let end = FeedPosition(column: .max)
 
-    /// The number that an adapter stores.
+    /// The number that a storage backend stores.
     package let column: UInt64
 
-    /// Reads what an adapter has stored.
     package init(column: UInt64) { self.column = column }
 
     /// The first of the 1,024 positions of a millisecond since 1970.
@@ -23,16 +20,16 @@ package struct FeedPosition: Hashable, Comparable, Sendable {
 
     /// The position of the next change.
     ///
-    /// Positions follow the clock. So a machine that was put back does not give those again that a
-    /// follower has gone past.
+    /// Positions follow the clock, so that a machine restored from a snapshot does not reuse
+    /// positions that a consumer has passed.
     package func next(at wall: UInt64) -> FeedPosition {
         max(FeedPosition(column: column + 1), FeedPosition(at: wall))
     }
 
-    /// The position after which the feed begins with this one.
+    /// The cursor from which a read of the feed begins with this position.
     package var previous: FeedPosition { FeedPosition(column: column - min(column, 1)) }
 
-    /// Where the feed stood some time before.
+    /// The position that corresponds to `time` before this one.
     package func earlier(by time: Duration) -> FeedPosition {
         let span = FeedPosition(at: UInt64(clamping: time.nanoseconds / 1_000_000)).column
         return FeedPosition(column: column - min(column, span))
@@ -41,17 +38,14 @@ package struct FeedPosition: Hashable, Comparable, Sendable {
     /// How long before a time, in milliseconds since 1970, this position was assigned.
     package func age(at wall: UInt64) -> Duration { .milliseconds(wall - min(wall, column >> 10)) }
 
-    /// Earlier is less.
     package static func < (lhs: FeedPosition, rhs: FeedPosition) -> Bool { lhs.column < rhs.column }
 }
 
 extension FeedPosition: LosslessStringConvertible {
-    /// Reads what a follower brings back.
     package init?(_ text: String) {
         guard let column = UInt64(text) else { return nil }
         self.column = column
     }
 
-    /// What a follower carries.
     package var description: String { String(column) }
 }

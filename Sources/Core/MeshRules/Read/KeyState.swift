@@ -3,18 +3,16 @@
 package import MeshCore
 package import MeshReplication
 
-/// One version of a key as it is shown.
+/// One version of a key, as readers see it.
 package struct StoredVersion: Sendable {
-    /// Its place.
     package let dot: Dot
-    /// The record.
     package let record: MeshReplication.Record
     /// The position in this node's change feed.
     package let position: FeedPosition
     /// The merge kind of the policy under which it was written.
     package let merge: MergeKind
 
-    /// Whether it is shown before another of its key.
+    /// The display order of a key's versions.
     func precedes(_ other: StoredVersion) -> Bool {
         if merge != other.merge { return merge.rank < other.merge.rank }
         return merge == .log
@@ -24,12 +22,11 @@ package struct StoredVersion: Sendable {
 }
 
 extension StoredVersion {
-    /// A version as a store holds it.
     package init(_ held: HeldVersion, at position: FeedPosition) {
         self.init(dot: held.dot, record: held.record, position: position, merge: held.merge)
     }
 
-    /// The same place with what is shown there.
+    /// Returns a version with the same dot and timestamp, and with merged content.
     fileprivate func showing(
         _ kind: MeshReplication.Record.Kind, _ type: String, body: [UInt8],
         position: FeedPosition
@@ -44,7 +41,7 @@ extension StoredVersion {
 }
 
 extension MergeKind {
-    /// Which comes first where servers defined a namespace in two ways.
+    /// Orders the versions of a key if its namespace has had policies with different merge kinds.
     fileprivate var rank: Int {
         switch self {
         case .log: 0
@@ -55,21 +52,19 @@ extension MergeKind {
     }
 }
 
-/// A key with all its live versions, the shown one first.
+/// The live versions of a key, merged and ordered for readers. The first is the key's value.
 package struct KeyState: Sendable {
-    /// The key.
     package let key: RecordKey
-    /// Live versions, deletions among them, in the order of display.
+    /// The merged versions in display order, including tombstones.
     package let versions: [StoredVersion]
     /// The live versions as they are stored, before they are merged for display.
     package let stored: [StoredVersion]
 
-    /// Puts versions in the order of display, each write once, though several servers took it. Of
-    /// values the one with the latest stamp comes first; of entries of a log the one that was
-    /// held here first, since any order by stamp or hash could be chosen by a thief.
+    /// Merges and orders versions. A write that several servers applied appears once.
     ///
-    /// Cells of a counter are shown as the value that they add up to, fields as the object that
-    /// they make, before what else is there of a field.
+    /// In a register, the latest timestamp comes first. In a log, the entry that arrived here first
+    /// does, because an attacker could manipulate any order by timestamp or hash. Counter cells
+    /// become their sum. Fields become one object, followed by the conflicting versions of fields.
     init(_ key: RecordKey, _ versions: [StoredVersion]) {
         (self.key, stored) = (key, versions)
         etag = EntityTag.of(versions.map(\.dot))
@@ -84,7 +79,7 @@ package struct KeyState: Sendable {
         var shown = distinct.filter { [.register, .log].contains($0.merge) }
         shown += Self.value(of: distinct.filter { $0.merge == .counter })
         shown += Self.object(of: distinct.filter { $0.merge == .fields })
-        // Where servers defined a namespace in two ways, each way has its place.
+        // Fields keep the order that `object(of:)` gave them.
         self.versions = shown.enumerated().sorted { one, other in
             let (mine, theirs) = (one.element, other.element)
             if mine.merge == theirs.merge, mine.merge == .fields {
@@ -94,7 +89,7 @@ package struct KeyState: Sendable {
         }.map(\.element)
     }
 
-    /// What the cells of a counter add up to, in the place of the latest.
+    /// The sum of a counter's cells, under the dot of the latest cell.
     private static func value(of cells: [StoredVersion]) -> [StoredVersion] {
         guard let latest = cells.first(where: { one in cells.allSatisfy { !$0.precedes(one) } })
         else { return [] }
@@ -106,14 +101,13 @@ package struct KeyState: Sendable {
         return [latest.showing(.put, "application/json", body: body, position: newest(of: cells))]
     }
 
-    /// The object that fields make, in the place of the latest of them, then other versions of
-    /// fields whose writers had not seen each other.
+    /// The merged object under the dot of its latest field, followed by the fields' siblings.
     private static func object(of parts: [StoredVersion]) -> [StoredVersion] {
         let set = FieldSet(parts.map { ($0.record, $0.dot) })
         let shown = set.fields.values.map { parts[$0.shown] }
         guard let latest = shown.first(where: { one in shown.allSatisfy { !$0.precedes(one) } })
         else { return [] }
-        // Two servers that made the key at the same time do not contradict each other.
+        // Creating the same key concurrently is not a conflict.
         let disputed = set.fields.filter { !$0.key.isEmpty }.values.flatMap(\.siblings)
         let siblings = disputed.map { parts[$0] }.sorted {
             $0.record.part == $1.record.part
@@ -150,8 +144,8 @@ package struct KeyState: Sendable {
         }.map(\.1)
     }
 
-    /// What is shown of a version: itself, or what stands for it, be it the record of the same
-    /// write, the value of a counter or the object that a field is of.
+    /// The displayed version that represents a stored one: itself, another attempt of the same
+    /// write, the counter's sum, or the object that contains the field.
     package func shown(for version: StoredVersion) -> StoredVersion {
         if version.merge == .counter || version.merge == .fields {
             return versions.first { $0.merge == version.merge } ?? version
@@ -171,18 +165,17 @@ package struct KeyState: Sendable {
         return numbers.sorted { ($0.series, $0.number) < ($1.series, $1.number) }
     }
 
-    /// What the feed says of a key where a version came to live: of a value what is shown now,
-    /// though an older one came late; of a log the entry.
+    /// What the feed reports when a version becomes live. For a log, that is the entry. Otherwise
+    /// it is the key's current value, even if the version that arrived is an older one.
     package func told(for version: StoredVersion) -> StoredVersion {
         version.merge == .log ? shown(for: version) : versions.first ?? version
     }
 
-    /// What is shown of the live versions that a store holds.
     package init(_ key: RecordKey, held versions: [(held: HeldVersion, position: FeedPosition)]) {
         self.init(key, versions.map { StoredVersion($0.held, at: $0.position) })
     }
 
-    /// Names the state: equal on two nodes that hold the same versions.
+    /// The entity tag, which is equal on nodes that hold the same versions.
     package let etag: String
 
     /// The origin that all versions share, if any.
@@ -201,15 +194,13 @@ package struct KeyState: Sendable {
         versions.first.flatMap { $0.record.kind == .put ? $0 : nil }
     }
 
-    /// Whether values stand beside each other that a write may settle. Entries of a log do not
-    /// contradict each other.
+    /// Whether there are siblings for a client to resolve. Log entries never conflict.
     package var isContested: Bool {
         versions.count > 1 && versions[0].merge != .log
             && versions.contains { $0.record.kind == .put }
     }
 
-    /// What a list shows of the key: its value, or every entry of a log, since none of those is
-    /// less true than another.
+    /// What a listing shows: the key's value, or all its log entries, which are equally valid.
     package var listed: [StoredVersion] {
         guard let value else { return [] }
         return value.merge == .log ? versions.filter { $0.record.kind == .put } : [value]

@@ -5,7 +5,7 @@ internal import MeshReplication
 
 /// Finds versions that are stored as live although another live version supersedes them.
 package enum StaleVersions {
-    /// The changes that restore the merge result for the keys in `facts`.
+    /// The changes that mark those versions as superseded, for all loaded keys.
     package static func changes(for facts: Facts) -> [Change] {
         var changes: [Change] = []
         for (name, versions) in facts.keys {

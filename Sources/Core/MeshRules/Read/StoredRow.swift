@@ -5,22 +5,17 @@ internal import MeshReplication
 
 /// A stored record with its bytes, verified as it was read.
 package struct StoredRow: Sendable {
-    /// The record.
     package let held: HeldVersion
-    /// Its bytes.
     package let bytes: [UInt8]
     /// Whether nothing supersedes it.
     package let isLive: Bool
     /// When it arrived if it is live, and otherwise when it was superseded.
     package let position: FeedPosition
 
-    /// Describes a row.
     package init(_ held: HeldVersion, bytes: [UInt8], isLive: Bool, position: FeedPosition) {
         (self.held, self.bytes, self.isLive, self.position) = (held, bytes, isLive, position)
     }
 
-    /// Its sequence number.
     package var sequence: UInt64 { held.dot.sequence }
-    /// Its hash.
     package var id: Digest { held.id }
 }

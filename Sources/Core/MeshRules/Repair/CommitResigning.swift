@@ -4,11 +4,11 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// Commits of this node that have rotted are signed again, where they can be shown to be the same.
+/// Rebuilds and signs this node's corrupt commits, if the result is provably the original.
 ///
-/// Nobody else may have them yet, and no peer takes their records without them. Each commit names
-/// the one before it by its hash, so headers that are put together from the records either lead to
-/// what the next commit says or are thrown away. The signature of Ed25519 is the same each time.
+/// No peer may have a copy yet, and peers accept no records without their commit. Each commit holds
+/// the hash of its predecessor, so headers that are rebuilt from the records are used only if they
+/// lead to the hash in the next commit. Ed25519 is deterministic, so the signatures match too.
 struct CommitResigning {
     private enum Phase {
         /// Waits for the commits on both sides of the lost ones.
@@ -83,8 +83,7 @@ struct CommitResigning {
         }
     }
 
-    /// The headers that lead to the hash that the commit after the gap names; none if they can't
-    /// be put together.
+    /// Rebuilds the headers in a gap. Returns none unless they chain to the commit after it.
     private func headers(of log: LogName, in gap: Gap, _ work: inout Workspace) -> [CommitHeader] {
         let ids = work.records(of: log, in: gap.range).map(\.held.id)
         guard ids.count == gap.range.count else { return [] }
@@ -106,11 +105,11 @@ struct CommitResigning {
         return []
     }
 
-    /// What the first commit of a life may have said of the node's earlier lives.
+    /// The lists of earlier writer generations that a log's lost first commit may have inherited.
     private func beginnings(of log: LogName, in work: Workspace) -> [[Inheritance]] {
         let family = work.family(FamilyName(scope: log.scope, node: log.author.node))
         let life = log.author.life
-        // A later life of its lineage repeats it. Without one, the lineage looks open.
+        // A later generation of the lineage repeats the list. Without one, the lineage looks open.
         let repeated = family.heads.all.sorted { $0.key < $1.key }.lazy.map(\.value.inherits)
             .first { $0.contains { $0.life == life } }?.prefix { $0.life != life }
         return [work.head(log).inherits, Array(repeated ?? []), []]
@@ -118,14 +117,14 @@ struct CommitResigning {
     }
 }
 
-/// Looks for the commits that some records of a log were, by the hash of the last of them.
+/// Searches for the division of records into commits whose last header has the hash `target`.
 private struct HeaderSearch {
     let log: LogName
     let policy: PolicyID
     let inherits: [Inheritance]
     let target: Digest
     let mesh: MeshID
-    /// Headers that may still be tried: records can have been parted in very many ways.
+    /// Bounds the search, because the number of divisions is exponential.
     private var left = 256
 
     init(
@@ -173,14 +172,14 @@ private struct HeaderSearch {
     }
 }
 
-/// Places of a log that lost commits had, between two that are held.
+/// The sequence numbers of lost commits, with the stored commits on either side.
 private struct Gap {
     /// The commit before; nil if the lost one is the first.
     let before: CommitHeader?
     let after: CommitHeader
     let range: ClosedRange<UInt64>
 
-    /// - Returns: nil if there is no commit after it, or more is missing than one can have.
+    /// Returns nil if no commit follows, or if more records are missing than fit in one commit.
     init?(_ found: CommitGap) {
         guard let after = found.after, after.first > 1 else { return nil }
         let first = (found.before?.last ?? 0) + 1

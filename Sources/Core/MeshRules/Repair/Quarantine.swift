@@ -4,10 +4,9 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// Removes corrupt rows and marks them to be refetched.
+/// Removes corrupt rows and marks them to be refetched from a peer, with their proofs.
 ///
-/// Rot is of a row, never of the disk: a row that does not match is taken out, and fetched again
-/// from a peer with its proof. No neighbour goes with it.
+/// Corruption is handled row by row, so the other records of the same commit stay available.
 struct Quarantine {
     /// What the transaction must do next.
     struct Outcome {
@@ -51,7 +50,7 @@ struct Quarantine {
                 work.change(.removeLog(log))
                 continue
             }
-            // What its last commit proves; a peer tells whether it went further.
+            // Rebuild the head from the last commit. Peers will report if the log went further.
             var head = work.head(log).ending(with: last.header, in: context.mesh)
             let first = work.commits(of: log, overlapping: 1...1).first?.header
             (head.inherits, head.hasBeginning) = (first?.inherits ?? [], first != nil)
@@ -59,7 +58,7 @@ struct Quarantine {
         }
         for case .row(let number) in damage { work.change(.discard(row: number)) }
         for case .commit(let log, let range) in damage {
-            // It was found twice, and is mended since.
+            // The commit may have been reported twice, and repaired in between.
             let held = work.commits(of: log, overlapping: range).first {
                 $0.header.first == range.lowerBound
             }
@@ -96,7 +95,7 @@ struct Quarantine {
         if !homeless.isEmpty { outcome.invalidatesCursors = true }
     }
 
-    /// Takes rotten records out and keeps their neighbours provable; live ones are fetched again.
+    /// Removes corrupt records and keeps the rest of the commit provable. Live ones are refetched.
     private func lose(
         _ lost: Set<UInt64>, of commit: HeldCommit, in work: inout Workspace, outcome: inout Outcome
     ) {
@@ -105,7 +104,7 @@ struct Quarantine {
         for sequence in lost.sorted() {
             let (row, offset) = (rows[sequence], commit.header.offset(of: sequence))
             let id = ids?[offset] ?? row.flatMap { $0.isNamed ? $0.id : nil }
-            // Its bytes are whole: what has rotted is the key or the name beside them.
+            // The record's bytes are intact. Only the key or hash stored with them is corrupt.
             if let row, row.isWhole, row.id == id {
                 work.change(.mend(log, sequence, row.id))
                 continue
@@ -113,7 +112,7 @@ struct Quarantine {
             if row != nil {
                 work.remove(log, sequence)
             } else if commit.proof.present[offset] {
-                // Nobody knows its key, so those who follow cannot be told that it went.
+                // The record's key is unknown, so the feed cannot report its removal.
                 outcome.invalidatesCursors = true
             }
             if row?.isLive ?? true { work.change(.hole(log, sequence)) }
@@ -122,7 +121,7 @@ struct Quarantine {
             if let id { dropped[offset] = id } else { isProofLost = true }
         }
         if isProofLost {
-            // The neighbours stay, are served, and are proven anew by a peer.
+            // The other records stay readable until a peer sends their proof again.
             work.removeCommit(commit.header)
             work.change(.doubt(log, commit.header.range))
         } else if !dropped.isEmpty {
@@ -134,17 +133,17 @@ struct Quarantine {
 }
 
 extension HeldCommit {
-    /// Whether all records that should be here are, as the signed root shows.
+    /// Whether all rows that the proof lists are present, and their hashes give the signed root.
     fileprivate var isProven: Bool {
         let known = ids { _ in true }
         return known.count == proof.presentCount && leadsToRoot(known)
     }
 
-    /// The identities of the records that should be here, by leaf, with the lost ones found again;
-    /// nil where too many are lost.
+    /// The hashes of the records that the proof lists, by offset, including those recovered from
+    /// the parity. It is nil if too many are lost.
     fileprivate var ids: [Int: Digest]? {
         if header.count == 1 { return [0: header.root] }
-        // A name that has rotted may stand beside bytes that are whole.
+        // A row whose stored hash is corrupt may have intact bytes, so try with and without those.
         return [ids { _ in true }, ids(where: \.isNamed)].lazy
             .map { parity.ids(of: proof.presentOffsets, known: $0) }
             .first(where: leadsToRoot)

@@ -3,10 +3,10 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Records that live here, though the commit that proved them has rotted.
+/// Rewrites live records whose commit, and therefore whose proof of authorship, is corrupt.
 ///
-/// No other server takes them without that proof. A server that has it sends it again; the author
-/// signs again. Where neither is left, this server writes the records anew in its own name.
+/// Peers accept no record without that proof. Normally a peer resends the commit or the author
+/// signs it again. If neither can, this server writes the records again as its own.
 struct UnprovenRewrite {
     /// The most records that one transaction rewrites.
     static let batchSize = CommitHeader.recordsMax
@@ -22,7 +22,7 @@ struct UnprovenRewrite {
         self.absentSites = absentSites
     }
 
-    /// The policies, and the records again: other jobs of the transaction may have replaced them.
+    /// Reads the policies, and rereads the records, which other jobs may have superseded.
     var needs: Needs {
         var needs = Needs()
         needs.unproven = Self.batchSize
@@ -51,7 +51,7 @@ struct UnprovenRewrite {
         return rewrites
     }
 
-    /// Whether a server is away that may have the proof, or have replaced the record since.
+    /// Whether an unreachable server may hold the proof, or may have superseded the record.
     private func isAwaited(_ scope: Scope) -> Bool {
         if case .site(let site) = scope.audience { return absentSites.contains(site) }
         return !absentSites.isEmpty

@@ -4,9 +4,12 @@ internal import MeshCore
 internal import MeshReplication
 
 /// Drops the oldest superseded records of the shares that exceed their quota.
+///
+/// Superseded records are retained so that a revocation can restore them. A share (`UndoShare`)
+/// holds those with the same author and the same superseding node.
 struct HistoryTrim {
     private enum Phase {
-        /// Waits for the oldest records of the shares, given by how much each is over.
+        /// Waits for the oldest records of the shares. The payload is each share's excess.
         case selecting([UndoShare: UndoUsage])
         /// Waits for the commits of the selected records.
         case dropping([KeptPlace])

@@ -5,12 +5,12 @@ internal import MeshCrypto
 internal import MeshReplication
 
 extension Family {
-    /// Whether contexts of others may need what the first commit of a life says, so that a
-    /// revocation lets its log stand without any record.
+    /// Whether other nodes' version vectors may depend on the lineage in a generation's first
+    /// commit. A revocation then keeps that log valid even if it has no records.
     ///
-    /// - Parameter isByTime: whether the revocation cuts off what was written after some time. A
-    ///   log without records shows no time, and other servers may keep a thief's records of it.
-    /// - Returns: false for a seal that a first commit shows to be a lie.
+    /// - Parameter isByTime: Whether the revocation removes what was written after some time. A log
+    ///   without records cannot be dated, and other servers may hold an attacker's records of it.
+    /// - Returns: False for a lineage summary that a first commit contradicts.
     func isReliedOn(_ life: Life, isByTime: Bool) -> Bool {
         let lineage = heads[life]?.inherits ?? []
         guard life.isSeal else { return !isByTime && !lineage.isEmpty }
@@ -22,9 +22,10 @@ extension Family {
         }
     }
 
-    /// The lineages that no life goes on with and no seal lists, the longest first.
+    /// The lineages that no generation continues and no summary commit covers, the longest first.
     ///
-    /// Each ends with the life whose first commit names the rest.
+    /// A lineage is a chain of one node's writer generations, each of which has seen the logs of
+    /// the earlier ones. The first commit of its last generation lists all the others.
     func openLineages(except present: Life) -> [[Inheritance]] {
         var open = heads.all.filter { life, head in
             life != present && !life.isSeal && head.frontier > lives.sealedEnd(of: life)

@@ -4,17 +4,17 @@ package import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// Who superseded a record, for which the record is kept: each class has room of its own, so that
-/// none can push out another.
+/// Classifies superseded records, which are retained so that a revocation or a fork can be undone.
+///
+/// Each class has its own capacity, so that none can evict the records of another.
 package enum UndoClass: UInt8, CaseIterable, Sendable {
-    /// Another node.
+    /// Superseded by another node.
     case others = 0
-    /// The record's own node.
+    /// Superseded by the node that wrote it.
     case own = 1
-    /// Anybody, in a namespace of the mesh itself.
+    /// In a system namespace, whoever superseded it.
     case mesh = 2
 
-    /// What is kept of it at most.
     package var room: UndoUsage {
         switch self {
         case .others: UndoUsage(rows: 80_000, bytes: 48 << 20)
@@ -24,15 +24,14 @@ package enum UndoClass: UInt8, CaseIterable, Sendable {
     }
 }
 
-/// The share of a class's room that two nodes have: who wrote the records, and who superseded them.
+/// The superseded records of one class that have the same author and the same superseding node.
 ///
-/// Where the room is full, whoever has most of it makes way. So two stolen servers that overwrite
-/// each other without end push out what they have piled up themselves, and nothing of a pair that
-/// has less than its part of the room. Lives do not count: a node can begin as many as it likes.
+/// When a class is full, its largest shares are trimmed. So two compromised servers that keep
+/// overwriting each other evict only their own history, and nothing of a pair below its fair share.
+/// Writer generations are ignored, because a node can begin any number of them.
 package struct UndoShare: Hashable, Sendable {
-    /// The class.
     package let undo: UndoClass
-    /// Names the two, in 60 bits of a hash: nobody makes up a node that shares another's.
+    /// A 60-bit hash of the two nodes, which is too long for an attacker to craft a collision.
     private let pair: UInt64
 
     /// The share in which a record is kept.
@@ -69,10 +68,10 @@ package struct UndoShare: Hashable, Sendable {
         pair = hash.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } & Self.pairMask
     }
 
-    /// As a number: the class in the bits above the pair's.
+    /// The stored form, with the class in the bits above `pair`.
     package var number: Int64 { Int64(UInt64(undo.rawValue) << Self.pairBits | pair) }
 
-    /// Reads the number; what has rotted is taken to be of the class that is trimmed first.
+    /// Decodes the stored form. A corrupt class is read as `own`.
     package init(number: Int64) {
         let bits = UInt64(bitPattern: number)
         undo = UndoClass(rawValue: UInt8(truncatingIfNeeded: bits >> Self.pairBits)) ?? .own
@@ -83,14 +82,11 @@ package struct UndoShare: Hashable, Sendable {
     private static let pairMask: UInt64 = (1 << pairBits) - 1
 }
 
-/// A superseded record that is kept for the day that what superseded it is gone.
+/// A stored record together with its scope, usually a superseded one that may be restored.
 package struct KeptVersion: Sendable {
-    /// Where.
     package let scope: Scope
-    /// The record.
     package let held: HeldVersion
 
-    /// Describes a record.
     package init(scope: Scope, held: HeldVersion) {
         self.scope = scope
         self.held = held
@@ -99,22 +95,15 @@ package struct KeptVersion: Sendable {
     var log: LogName { LogName(scope: scope, author: held.dot.author) }
 }
 
-/// A superseded record as trimming sees it.
+/// The attributes of a superseded record that trimming needs.
 package struct KeptPlace: Sendable {
-    /// Its log.
     package let log: LogName
-    /// Its place there.
     package let sequence: UInt64
-    /// Its identity.
     package let id: Digest
-    /// For whom it is kept.
     package let share: UndoShare
-    /// How long it is.
     package let byteCount: Int
-    /// When it was written.
     package let stamp: HybridTime
 
-    /// Describes a place.
     package init(
         log: LogName, sequence: UInt64, id: Digest, share: UndoShare, byteCount: Int,
         stamp: HybridTime
@@ -128,14 +117,11 @@ package struct KeptPlace: Sendable {
     }
 }
 
-/// How much of one class or share is kept.
+/// The space that the superseded records of a class or share occupy.
 package struct UndoUsage: Hashable, Sendable {
-    /// Records.
     package var rows: Int
-    /// Their bytes.
     package var bytes: Int
 
-    /// Describes what is kept.
     package init(rows: Int = 0, bytes: Int = 0) {
         self.rows = rows
         self.bytes = bytes

@@ -2,13 +2,13 @@
 
 /// Duplicate increments that this node has to cancel, but cannot while its database is incomplete.
 ///
-/// The neighbour has stopped listing them, so no later cell would show them again.
+/// A *claim* shows that a neighbour has counted the same retried increment. It has to be
+/// remembered, because the neighbour's later counter cells no longer list that increment.
 package struct DeferredClaims: Sendable {
     private static let countMax: Int = 20_000
 
     private var claims: [KeyName: [RetryRepair.Claim]] = [:]
 
-    /// Holds none.
     package init() {}
 
     /// Whether the next transaction can cancel some of them.

@@ -4,10 +4,12 @@ internal import MeshCore
 internal import MeshCrypto
 package import MeshReplication
 
-/// Stores fences among the neighbours' idempotency entries, whose limit they share.
+/// Stores fences. A fence is a server's promise never to apply a request, which lets another server
+/// refuse that request for good.
 ///
-/// Fences and writes are jobs of the same serial transactions, so a server either applies a request
-/// or confirms its fence, whichever comes first.
+/// Fences are stored among the neighbours' idempotency entries, whose limit they share. Fences and
+/// writes run in the same serial transactions, so a server either applies a request or confirms its
+/// fence, whichever comes first.
 enum FenceTable {
     static func entryName(_ request: [UInt8], _ fingerprint: RequestFingerprint) -> String {
         StoredAnswer.neighboursMark + "!" + Hex.encode(request + fingerprint.field.bytes)

@@ -4,7 +4,10 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshTrust
 
-/// Opens and closes `HistoryGaps` as runs of neighbours' logs arrive, and stores them.
+/// Opens, closes and stores `HistoryGaps` as runs (consecutive commits) of neighbours' logs arrive.
+///
+/// To detect an increment that two servers applied, a node must see every version of its
+/// neighbour's counter cell. A relay may skip superseded versions, which the author then resends.
 struct GapTracker {
     private(set) var current: HistoryGaps
     private let isNewOrRestored: Bool

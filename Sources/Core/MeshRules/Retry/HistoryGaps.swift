@@ -3,12 +3,12 @@
 package import MeshCore
 internal import MeshReplication
 
-/// The parts of neighbours' counter logs that this node has passed without seeing every cell.
+/// The ranges of neighbours' counter logs that this node has passed without seeing every record.
 ///
-/// A relay may lack superseded cells, and the centre never sends them. Digests cover live records
-/// only, so no comparison would fetch them later. Only the author can close a gap.
+/// Each record is a cell that lists its author's recent increments, which reveals those that two
+/// servers applied. A relay may lack superseded cells, and the centre never sends them.
+/// Anti-entropy covers live records only, so only the author can close a gap.
 package struct HistoryGaps: Equatable, Sendable {
-    /// The name under which the store keeps them.
     package static let mark: String = "history-gaps"
     static let logsMax: Int = 256
 
@@ -21,10 +21,8 @@ package struct HistoryGaps: Equatable, Sendable {
     /// The oldest comes first.
     private var gaps: [Gap] = []
 
-    /// Holds none.
     package init() {}
 
-    /// Reads the stored form.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         for _ in 0..<(try reader.count("gaps", limit: Self.logsMax)) {

@@ -4,7 +4,8 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// A request that a neighbour applied, as far as the records of one commit show it.
+/// A client's request that a neighbouring server applied, reconstructed from the records of one
+/// commit. It becomes an idempotency entry, so that a retry at this server is not applied again.
 struct NeighbourRequest {
     /// Stands in for the hash of the writes if the records do not show them.
     private static let unknownContent: Digest = .zero

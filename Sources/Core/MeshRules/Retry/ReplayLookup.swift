@@ -5,10 +5,10 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshTrust
 
-/// Finds the receipts of a request that this server or a neighbour has already applied.
+/// Finds the receipts of a retried request that this server or a neighbour has already applied.
 ///
-/// A member can put any idempotency key into its records. So a neighbour's records answer only a
-/// request for exactly what they hold: to forge a response, it would have to make the write.
+/// A member can put any idempotency key into its records. So a neighbour's records match only a
+/// request with exactly their content: to forge a response, it would have to make the write.
 struct ReplayLookup {
     /// A neighbour's record that proves when it applied a request.
     private typealias Attempt = (author: Author, stamp: HybridTime)
@@ -45,7 +45,8 @@ struct ReplayLookup {
         }
     }
 
-    /// Refuses a fenced request, unless it was applied: its fence was then never completed.
+    /// Refuses a request that this server has promised never to apply. If some server has applied
+    /// it, then not all servers made that promise, and it is void.
     func checkFence(of parts: [RequestPart], in work: Workspace) throws(WriteRefusal) {
         guard let naming = parts.first?.naming,
             let reason = FenceTable.reason(against: naming, in: work), !wasApplied(parts, in: work)
@@ -53,7 +54,7 @@ struct ReplayLookup {
         throw .fenced(reason)
     }
 
-    /// Replaces a refusal that records which have yet to arrive could contradict.
+    /// Turns a refusal into an unknown outcome if records in transit could contradict it.
     func qualify(
         _ refusal: WriteRefusal, of parts: [RequestPart], rights: RightsDirectory,
         in work: Workspace

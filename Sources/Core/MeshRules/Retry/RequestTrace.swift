@@ -3,12 +3,11 @@
 package import MeshCore
 package import MeshReplication
 
-/// What a server stores about the attempts of a request, to recognise and order a further one.
+/// What a server stores about a request to recognise and order its attempts. An *attempt* is one
+/// server's application of the request, of which there can be several if the client fails over.
 package struct RequestTrace: Hashable, Sendable {
-    /// Most marks of one request.
     package static let marksMax = 16
 
-    /// The fingerprint of the request.
     package let fingerprint: RequestFingerprint
     /// The timestamp of the earliest known attempt.
     package let origin: HybridTime
@@ -16,7 +15,6 @@ package struct RequestTrace: Hashable, Sendable {
     /// is where the earliest attempt began. Empty for logs and counters, which need no order.
     package let marks: [Dot]
 
-    /// Describes a request.
     package init(fingerprint: RequestFingerprint, origin: HybridTime, marks: [Dot]) {
         self.fingerprint = fingerprint
         self.origin = origin

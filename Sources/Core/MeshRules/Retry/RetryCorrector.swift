@@ -5,6 +5,10 @@ internal import MeshCrypto
 internal import MeshReplication
 
 /// Writes the records that undo the effects of requests that were applied twice.
+///
+/// A client that fails over can have its request applied by two servers. For a counter, this node
+/// cancels its duplicate increment. For a register or field, it *reasserts* (writes again) a newer
+/// value that the duplicate has overwritten or conflicts with.
 struct RetryCorrector {
     private let context: RuleContext
     private let missing: MissingRecords

@@ -4,7 +4,11 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// Compares a neighbour's commit, before it is applied, with the requests that this node knows.
+/// Detects retried requests that two servers have applied, by comparing a neighbour's commit with
+/// this node's idempotency entries before it is merged.
+///
+/// Ordinary records carry their request's idempotency key. A counter record is a *cell*, which
+/// holds one node's total and lists its most recent increments.
 struct RetryDetection {
     /// For each key, the cells of one node that the next cell is compared with.
     typealias LastCells = [RecordKey: [HeldVersion]]

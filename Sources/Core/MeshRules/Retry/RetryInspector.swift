@@ -15,7 +15,8 @@ extension RuleContext {
     }
 }
 
-/// Stores the requests that a neighbour's commit shows, and queues those that were applied twice.
+/// Stores idempotency entries for the requests in a neighbour's commit, and queues those that were
+/// applied twice for repair. A neighbour is a server to which this server's clients can fail over.
 struct RetryInspector {
     private let author: LocalAuthor
 

@@ -5,16 +5,17 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshTrust
 
-/// The last job of a transaction: loads what is needed to reconcile the requests that may have been
-/// applied twice. `VersionRepair` and `DuplicateIncrements` decide.
+/// Collects the requests that two servers may both have applied after a client failed over, and
+/// loads the data to reconcile them. `VersionRepair` and `DuplicateIncrements` plan the
+/// corrections.
 struct RetryRepair {
-    /// A neighbour's cell lists an increment, or did until now.
+    /// Evidence that a neighbour has counted an increment: its counter cell lists or listed it.
     struct Claim {
         let increment: Increment
         let node: NodeID
         let witness: Cancellation.Witness
 
-        /// The claims of a cell to some increments.
+        /// One claim for each increment in a cell that passes a filter.
         static func all(
             of cell: CounterCell, by node: NodeID, where isWanted: (Increment) -> Bool
         ) -> [Claim] {
@@ -33,14 +34,14 @@ struct RetryRepair {
         let count: Int
     }
 
-    /// Queries in one transaction. Each follows a chain of stale retries one step further.
+    /// The limit of queries per transaction. Each follows a chain of stale retries one step.
     private static let roundsMax = 32
     /// Superseded versions of one key that are examined, the newest first.
     private static let supersededMax = 256
 
     /// Newly found attempts, by the name under which they are stored.
     var attempts: [String: RequestTrace] = [:]
-    /// Registers and objects of which a copy arrived.
+    /// Registers and objects for which a duplicate of a write has arrived.
     var keys: Set<KeyName> = []
     var claims: [KeyName: [Claim]] = [:]
     /// Counters of which this node may have to cancel an increment.
@@ -140,7 +141,7 @@ struct RetryRepair {
         return all.filter { $0.held.merge == .register || $0.held.merge == .fields }
     }
 
-    /// The claims of live cells of lower nodes to increments that this node's cells list.
+    /// The claims by nodes with lower IDs to increments that this node's live cells list too.
     private func currentClaims(to name: KeyName, _ work: Workspace, _ node: NodeID) -> [Claim] {
         let live = work.live(name).sorted { $0.dot < $1.dot }
         let own = Set(
@@ -168,7 +169,7 @@ struct RetryRepair {
         }
     }
 
-    /// The life of this node whose cell counts an increment; nil if none does, or it is cancelled.
+    /// This node's generation that counts an increment; nil if none does, or it is cancelled.
     private func life(
         counting increment: Increment, of name: KeyName, _ work: Workspace, _ node: NodeID
     ) -> Life? {

@@ -4,7 +4,7 @@ internal import MeshReplication
 
 /// Why a server that has not applied a request cannot refuse it for good.
 package enum UnknownOutcome: Hashable, Sendable {
-    /// Enough is left, so the holder of the rights can apply another attempt.
+    /// The counter is high enough, so the server with the rights to it could apply another attempt.
     case rightsElsewhere(FloorShortage)
     case partlyReplicated
     case catchingUp

@@ -40,9 +40,11 @@ struct TracedVersion {
     }
 }
 
-/// Decides which of a node's own versions of one key it reasserts over stale retries.
+/// Plans the repair of one key after several servers have applied the same retried request.
 ///
-/// See the design in `Documentation/Applications/Retries.md`.
+/// A duplicate attempt can overwrite, or conflict with, a value that the client wrote later. The
+/// author of that value then *reasserts* it: it writes the value again with a version vector that
+/// covers the duplicate. See the design in `Documentation/Applications/Retries.md`.
 struct VersionRepair {
     /// How long after a delayed attempt the value that it overwrote is restored.
     static let restoreMilliseconds: UInt64 = 600_000

@@ -7,13 +7,13 @@ package import MeshCore
 /// A refusal is final for the client, so it waits until the scope is confirmed. An acceptance waits
 /// only while the scope is known to be incomplete, or while a peer may be about to say so.
 package struct CatchUp: Sendable {
-    /// How long after its start a server with old data waits for a comparison with a peer.
+    /// How long after its start a server with old data waits for an anti-entropy round.
     package static let gracePeriod = Duration.seconds(10)
 
     /// What is known about a scope since the start.
     package enum Evidence: Sendable {
         case unknown
-        /// A peer holds something else.
+        /// A peer holds different records.
         case differs
         /// A peer held the same, or no other server can hold the scope.
         case confirmed

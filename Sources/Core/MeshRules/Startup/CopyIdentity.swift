@@ -3,9 +3,10 @@
 internal import MeshCore
 internal import MeshCrypto
 
-/// Tells a plain restart from a start on a database that may lack sales.
+/// Distinguishes a plain restart from a start on a copied or restored database. Such a database may
+/// lack decrements of bounded counters, so the server could spend the same rights twice.
 package struct CopyIdentity: Sendable {
-    /// No start continues this.
+    /// A stored value for which `continues` is always false.
     package static let unconfirmed: [UInt8] = [0]
 
     private let copyID: UInt64
@@ -27,7 +28,9 @@ package struct CopyIdentity: Sendable {
         return writer.bytes
     }
 
-    /// - Parameter stored: What the last process left; nil after release 0.3.0 or earlier.
+    /// Whether this is the same database that the last process used.
+    ///
+    /// - Parameter stored: The identity that it stored; nil after release 0.3.0 or earlier.
     package func continues(_ stored: [UInt8]?) -> Bool {
         guard let stored else { return !isRefilling }
         let own: [UInt8] = encoded

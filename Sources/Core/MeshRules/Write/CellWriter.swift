@@ -3,7 +3,9 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Writes this node's cell of a counter. A node never changes the cell of another.
+/// Writes this node's *cell* of a counter: the record with its own total and recent increments.
+///
+/// A counter's value is the sum of all cells. A node never changes the cell of another.
 struct CellWriter {
     private let missing: MissingRecords
     private let erasures: [Scope: ErasureSet]
@@ -13,8 +15,8 @@ struct CellWriter {
         self.erasures = erasures
     }
 
-    /// The author's cell with one more increment. Unless that adds, the cell also claims the rights
-    /// that the author has inherited.
+    /// The author's cell with one more increment. Unless the amount is positive, the cell also
+    /// claims the rights (to decrement) that the author has inherited from former servers.
     func next(
         of counter: KeyName, adding increment: Increment, succession: RightsSuccession,
         by author: Author, in work: Workspace

@@ -5,6 +5,9 @@ internal import MeshReplication
 internal import MeshTrust
 
 /// Decides whether this node may apply an increment. See the article `CounterFormat`.
+///
+/// Each node totals its increments in its own record, called a cell. A decrement *with a floor* may
+/// spend only this node's rights, which are its share of the counter's value.
 struct CounterLimits {
     private let author: Author
     private let succession: RightsSuccession

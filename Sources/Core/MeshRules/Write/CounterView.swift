@@ -4,7 +4,10 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// A counter as one increment sees it: settled cells appear only as their sum.
+/// The cells (per-node subtotals) of a counter, reduced to what one increment needs.
+///
+/// A node that restarts often leaves many full cells that never change. Those that no other cell
+/// refers to are *settled*, and appear here only as a cached sum.
 struct CounterView {
     /// The live versions that the increment may have to join, replace or recognise.
     let active: [HeldVersion]
@@ -40,7 +43,7 @@ final class CounterSummary: Sendable {
         versionCount = live.count
     }
 
-    /// The memory that it takes, in entries of a set.
+    /// The approximate memory use, measured in set elements.
     var size: Int { 64 + settled.size }
 
     /// Returns false also if another cell may have settled.

@@ -9,6 +9,9 @@ internal import MeshTrust
 ///
 /// Each scope has at most one open draft, which all jobs of a transaction share. A caller reserves
 /// capacity, takes the next dot, and appends the record that it has built for that dot.
+///
+/// Each writer generation of the node has its own logs. The first commit of a log lists its
+/// *lineage*: the earlier generations whose records it has seen. `OwnLogs` chooses that list.
 struct LogWriter {
     var author: LocalAuthor
     /// The commits that were signed, in the form in which peers receive them.
@@ -109,7 +112,7 @@ struct LogWriter {
 
     private func needsLineage(_ scope: Scope, merge: MergeKind, in work: inout Workspace) -> Bool {
         if author.isInRescueGeneration { return false }
-        // Log entries supersede nothing. They need lineages only so that expired logs get sealed.
+        // Log entries supersede nothing. They need lineages only to get expired logs summarised.
         return merge != .log
             || work.purgeRule(of: scope, root: root, now: wallMilliseconds).isEnabled
     }

@@ -4,9 +4,11 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// Decides what a generation may claim to have seen of this node's logs in one scope.
+/// Decides what a writer generation may claim to have seen of this node's logs in one scope.
 ///
-/// See the article `Lineages`.
+/// The node begins a generation, with a new log, whenever it may have lost writes. The log's first
+/// commit can inherit a *lineage*: a chain of earlier generations, which version vectors then need
+/// not name. A lineage is *open* until it is continued or summarised. See the article `Lineages`.
 struct OwnLogs {
     struct LineageChoice {
         let inherited: [Inheritance]
@@ -26,7 +28,7 @@ struct OwnLogs {
     /// full, and of which this node has seen every record.
     ///
     /// Inheriting nothing is always correct, because contexts then name what they supersede. The
-    /// generation that fills its lineage seals the others, so the latest ones are never sealed.
+    /// generation that fills its lineage summarises the others, so the latest is never summarised.
     func chooseLineage(lengthMax: Int, in work: Workspace) -> LineageChoice {
         let open: [[Inheritance]] = family(in: work).openLineages(except: author.life)
         let chosen: [Inheritance] =

@@ -8,7 +8,6 @@ package struct PatchResult {
     /// Returns the reason to refuse the request, if there is one. It must be a pure function.
     package typealias Validator = @Sendable ([PatchResult]) -> WriteRefusal?
 
-    /// The patched key.
     package let key: RecordKey
     private let fields: FieldDraft
 

@@ -10,7 +10,7 @@ final class RequestPart: Sendable {
     let objection: WriteRefusal?
     let validator: PatchResult.Validator?
     let positions: BatchPositions
-    /// How many writes of the request are before them.
+    /// The index of this part's first write in the request.
     let start: Int
     /// How many writes the request has.
     let count: Int
@@ -48,7 +48,7 @@ final class RequestPart: Sendable {
         increments.isEmpty ? nil : increments[index]
     }
 
-    /// What the record of one of the writes carries.
+    /// The extension fields that identify the request and its origin in the record of one write.
     func extensions(of index: Int, isNew: Bool, withFingerprint: Bool) -> Extensions {
         if naming == nil, origin == nil { return .none }
         let marks = origin.map { [$0.field] } ?? []

@@ -6,7 +6,9 @@ internal import MeshTrust
 
 /// Gives other servers some of this node's rights to a bounded counter.
 ///
-/// See "A floor" in the article `CounterFormat`.
+/// Rights are the share of the value that a server may subtract without coordination. The giver
+/// records a transfer in its cell, which is its own record of the counter. See "A floor" in the
+/// article `CounterFormat`.
 struct RightsTransfer {
     private let admission: WriteAdmission
     private let cells: CellWriter
@@ -50,7 +52,7 @@ struct RightsTransfer {
         let own: NodeID = writer.author.current.node
         let (rights, spendable) = holdings(of: counter, at: own, in: work)
         guard spendable > 0 else { return work.counts.transfersRefused += 1 }
-        // A site could not sell offline what the centre held in reserve.
+        // The centre gets only what it asks for, because an offline site could not sell the rest.
         let gift: Int64 =
             directory.spread(in: scope, under: policy.policy).excludes(request.receiver)
             ? min(wanted, spendable) : CounterRights.gift(wanted: wanted, of: spendable)

@@ -5,13 +5,14 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshTrust
 
-/// Assigns the receipt numbers of one request. Nothing is used up before `save`.
+/// Assigns consecutive receipt numbers to one request. Nothing is used up before `save`.
 ///
-/// Each series has a mark with its last number, which changes in the write's transaction and
-/// outlives the records. It is valid only in the epoch that the header names. A new epoch begins
-/// whenever the marks may be outdated, and each series then restarts under a new random name.
+/// Each series has a local metadata entry with its last number, which changes in the write's
+/// transaction and outlives the records. The entry is valid only while it carries the id of a
+/// shared header entry. That id changes whenever the entries may be outdated, and each series then
+/// restarts under a new random name, called its *run*.
 package struct SeriesAllocator {
-    /// A restore or a rebuild removes this mark, which ends every series.
+    /// A restore or a rebuild removes this entry, which ends every series.
     package static let headerMark: String = "series"
     private static let seriesMax: UInt64 = 10_000
 
@@ -89,7 +90,7 @@ package struct SeriesAllocator {
         }
     }
 
-    /// The marks that `hasIssued` reads.
+    /// The entries that `hasIssued` reads.
     static func marks(of number: SerialNumber, in scope: Scope) -> [String] {
         let names: [String] = number.series.split(separator: "/").map(String.init)
         return [mark(of: names.first ?? "", in: scope), mark(ofRun: names.last ?? "")]
@@ -112,7 +113,7 @@ package struct SeriesAllocator {
         "\(headerMark)/\(scope)/\(series)"
     }
 
-    /// A mark that is missing, corrupt or of another owner restarts at zero with a new id.
+    /// An entry that is missing, corrupt or of another owner restarts at zero with a new id.
     private func tally(_ mark: String, owner: UInt64, in work: Workspace) -> Tally {
         if let known = changed[mark] { return known }
         guard let stored = Self.stored(mark, in: work), stored.owner == owner,

@@ -17,7 +17,8 @@ struct WritePlan {
     /// The counters that the request subtracts from.
     var decremented: Set<RecordKey> = []
 
-    /// An addition keeps its rights if the same request may spend them.
+    /// How to distribute the rights that an addition creates. They stay at this server if the same
+    /// request may spend them.
     func spread(for key: RecordKey) -> RightsSpread {
         decremented.contains(key) ? RightsSpread() : spread
     }

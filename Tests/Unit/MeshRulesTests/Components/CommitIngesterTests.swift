@@ -11,6 +11,7 @@ import Testing
 
 private let scope: Scope = RulesBench.registers
 
+/// A *run* is a message that extends a log, and a *fill* supplies commits behind its frontier.
 @Suite struct `The commit ingester` {
     @Test func `advances the frontier once for a run that arrives twice`() throws {
         var bench = try RulesBench()
@@ -52,7 +53,7 @@ private let scope: Scope = RulesBench.registers
         #expect(try bench.values("a") == ["other", "own"])
     }
 
-    @Test func `answers a fill of a superseded record with its successor`() throws {
+    @Test func `responds to a fill of a superseded record with its successor`() throws {
         var bench = try RulesBench()
         let peer: PeerWriter = bench.neighbour
         let commit: Commit = peer.commit(scope, [try peer.record("a", "old")])
@@ -69,7 +70,9 @@ private let scope: Scope = RulesBench.registers
     }
 
     @Test(arguments: [true, false])
-    func `rescues an own record unless its successor continues the chain`(isChained: Bool) throws {
+    func `rewrites its own record if a clone's successor does not chain to it`(isChained: Bool)
+        throws
+    {
         var bench = try RulesBench()
         try bench.append("a", "own")
         let last: Digest = try #require(bench.sign().last).header.id(in: bench.context.mesh)
@@ -97,7 +100,8 @@ private let scope: Scope = RulesBench.registers
     }
 
     @Test(arguments: [[0, 1], [1, 0]])
-    func `has an own loser rewritten once, as a sibling of the winner`(order: [Int]) throws {
+    func `rewrites this node's losing record once, as a sibling of the winner`(order: [Int]) throws
+    {
         var bench = try RulesBench()
         let branches = try bench.fork(by: bench.copy)
         try bench.ingest(bench.copy.run([branches[order[0]].commit]))

@@ -8,7 +8,8 @@ import Testing
 
 @testable import MeshRules
 
-/// A counter that one server has incremented in each of 2,048 generations.
+/// Uses a counter that one server has incremented in each of 2,048 writer generations. That leaves
+/// 32 full cells (records of subtotals), which are *settled*: a view replaces them with their sum.
 @Suite struct CounterViewTests {
     private let own: NodeID = TestMesh.bytes(1, 1)
     private let other: NodeID = TestMesh.bytes(2, 2)
@@ -55,7 +56,7 @@ import Testing
         return view.active.count
     }
 
-    @Test func `an increment works on one cell`() {
+    @Test func `a new increment examines only the current cell`() {
         #expect(live.counterValue == 3 * 2049)
         #expect(check(live, cache) == 1)
     }

@@ -38,6 +38,8 @@ private let scope: Scope = RulesBench.registers
     }
 }
 
+/// Each writer generation has its own log, whose first commit can inherit a chain of earlier
+/// generations (a lineage). A rescue generation rewrites records that lost a fork.
 @Suite struct `The log writer` {
     private let earlier: Life = Life(3 << 32)
 
@@ -57,7 +59,7 @@ private let scope: Scope = RulesBench.registers
         #expect(try bench.values("a") == ["2"])
     }
 
-    @Test func `chains a new commit to a draft that is full`() throws {
+    @Test func `signs a full draft and chains the next commit to it`() throws {
         var bench = try RulesBench()
         try bench.append("a", "1")
         bench.writer.reserve(
@@ -93,7 +95,7 @@ private let scope: Scope = RulesBench.registers
         #expect(bench.sign().map(\.header.inherits) == [[]])
     }
 
-    @Test func `seals a full lineage when it fills its own`() throws {
+    @Test func `summarises another full lineage when it fills its own`() throws {
         let (first, second) = (Life(4 << 32), Life(5 << 32))
         var bench = try RulesBench(
             ownHeads: [

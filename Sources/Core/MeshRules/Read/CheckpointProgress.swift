@@ -4,21 +4,21 @@ package import MeshCore
 package import MeshReplication
 
 extension Checkpoint {
-    /// How far a follower that comes from another server was told of a log that is held here.
+    /// How much of a log a feed consumer had received before it failed over to this server.
     ///
-    /// - Parameter commit: the name of the commit that holds a place; nil where none is kept.
-    /// - Returns: the last place that it was told; nil where that is not all here, or is another
-    ///   history of the log, so that the follower has to list anew.
+    /// - Parameter commit: Looks up the hash of the stored commit that holds a sequence number.
+    /// - Returns: The last delivered sequence number. It is nil if this server lacks some of those
+    ///   records or holds another branch of the log, so that the consumer has to resynchronise.
     package func told(
         of log: LogName, here head: LogHead, commit: (UInt64) throws -> Digest?
     ) rethrows -> UInt64? {
         guard let told = told(of: log) else { return 0 }
-        // What is missing here may be on its way, or lost with the disk of the other server. Where
-        // two machines wrote, the same end may stand behind other beginnings.
+        // Missing records may be in transit, or lost with the other server's disk. In a forked log,
+        // two servers can have the same last commit after different earlier ones.
         guard told.through <= head.frontier, told.through < head.firstHole ?? .max,
             told.through < head.forksAt ?? .max
         else { return nil }
-        // A server that could not say which commit it was had damage there, and told less.
+        // The hash is absent if the other server stopped before a corrupt record or a fork.
         if told.commit == 0 { return told.through }
         let here = try commit(told.through).map { Told(through: told.through, commit: $0) }
         return here == told ? told.through : nil
@@ -26,10 +26,10 @@ extension Checkpoint {
 }
 
 extension LogHead {
-    /// How far whoever was told of all that lives here was told of this log; nil where of nothing.
+    /// The progress in this log of a consumer that has read the whole feed; nil if there is none.
     ///
-    /// What has rotted here was not told, nor what another machine wrote in a place of its own, and
-    /// what comes after it counts as not told either.
+    /// It stops before the first corrupt record or fork, because the consumer has not received the
+    /// lost record or the other branch.
     package var told: Checkpoint.Told? {
         let first = min(firstHole ?? .max, forksAt ?? .max)
         if first <= frontier {

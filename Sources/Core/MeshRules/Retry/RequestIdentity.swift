@@ -4,14 +4,15 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// A request's name as records carry it, with the hash of the request.
+/// Identifies a request across retries: its idempotency key in the form that records carry, and a
+/// hash of its content. The static functions build the names of idempotency entries.
 final class RequestNaming: Sendable {
     let name: [UInt8]
     let hash: Digest
     let fingerprint: RequestFingerprint
     /// Encoded once for all records of the request.
     let fingerprintField: Extensions.Field
-    /// The entry that exists if the request is fenced.
+    /// The entry that exists if this server has promised never to apply the request.
     let fenceName: String
 
     init(_ idempotency: (name: String, request: Digest)) {
@@ -22,12 +23,12 @@ final class RequestNaming: Sendable {
         fenceName = FenceTable.entryName(name, fingerprint)
     }
 
-    /// Under which name this server remembers what it answered.
+    /// The entry of a request that this server applied.
     static func own(_ name: [UInt8], in scope: Scope) -> String {
         Hex.encode(name) + " " + scope.description
     }
 
-    /// Under which name a server remembers what records of a neighbour say.
+    /// The entry of a request that a neighbour's records show.
     static func neighbours(_ name: [UInt8], in scope: Scope) -> String {
         StoredAnswer.neighboursMark + own(name, in: scope)
     }
@@ -39,20 +40,21 @@ final class RequestNaming: Sendable {
 }
 
 extension StoredAnswer {
-    /// Stands for a counter's key in an entry's name. It is a hash, since entries outlive erasures.
+    /// Represents a counter's key in an entry's name. It is a hash, since entries outlive erasures.
     package static func nameSuffix(forKey key: [UInt8]) -> String {
         "#" + Hex.encode(Blake2b.hash(key).array.prefix(16))
     }
 }
 
-/// The entries for single increments.
+/// Builds and reads the idempotency entries of single increments. A *cell* is the record in which
+/// one node totals its increments of a counter, by writer generation.
 enum IncrementMemory {
     /// The entry of an increment that a neighbour's cell has listed.
     static func name(_ name: UInt64, of key: RecordKey, in scope: Scope) -> String {
         names(name, of: key, in: scope).neighbours
     }
 
-    /// The entry of an increment that this server took.
+    /// The entry of an increment that this server applied.
     static func own(_ name: UInt64, of key: RecordKey, in scope: Scope) -> String {
         names(name, of: key, in: scope).own
     }
@@ -77,7 +79,7 @@ enum IncrementMemory {
 
     /// The entry for an increment that the cell at `dot` counts.
     ///
-    /// - Parameter count: For an increment of this server, how many that cell's life had taken.
+    /// - Parameter count: For an increment of this server, how many its generation had applied.
     static func entry(
         _ increment: Increment, at dot: Dot, count: UInt64? = nil, trace: RequestTrace? = nil
     ) -> StoredAnswer {
@@ -88,7 +90,7 @@ enum IncrementMemory {
     }
 
     /// Whether a live cell counts an entry's increment. A rebuild can save the entry and lose the
-    /// cell. For an older entry without a count, the life must be present.
+    /// cell. For an older entry without a count, the generation only has to be present.
     static func isCounted(_ entry: StoredAnswer, among versions: [HeldVersion]) -> Bool {
         guard let receipt = entry.receipts.first, let author = receipt.dot?.author else {
             return false
@@ -96,7 +98,7 @@ enum IncrementMemory {
         return count(of: author, among: versions) >= UInt64(clamping: receipt.value ?? 1)
     }
 
-    /// How many increments of a life the cells count.
+    /// How many increments of a writer generation the cells count.
     static func count(of author: Author, among versions: [HeldVersion]) -> UInt64 {
         var count: UInt64 = 0
         for version in versions where version.dot.author.node == author.node {
@@ -105,7 +107,7 @@ enum IncrementMemory {
         return count
     }
 
-    /// The states of all lives in a node's cells.
+    /// The states of all writer generations in a node's cells.
     static func states(of node: NodeID, among versions: [HeldVersion]) -> [CounterCell.Entry] {
         versions.filter { $0.dot.author.node == node }.compactMap(\.cell).flatMap(\.entries)
     }

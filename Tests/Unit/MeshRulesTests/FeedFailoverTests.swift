@@ -12,8 +12,8 @@ import Testing
 private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
 
-/// An app follows the feed of one server, and goes on at another.
-@Suite(.serialized) struct `A follower that comes from another server` {
+/// A consumer reads the change feed of one server, and resumes from its bookmark at another.
+@Suite(.serialized) struct `A feed consumer that fails over` {
     private func apps(_ scope: Scope) -> Bool { !scope.isOfMesh }
 
     private func stores(_ kind: StoreKind) async throws -> (TestMesh, Store, Store) {
@@ -24,14 +24,13 @@ private let orders = Scope("orders@site/s1")!
         return (mesh, stores[0], stores[1])
     }
 
-    /// Where a follower stands that was told of all that a store has.
+    /// The bookmark of a consumer that has read a store's entire feed.
     private func standing(_ store: Store) throws -> Bookmark {
         try #require(
             try store.bookmarks.make(at: store.lastPosition, of: "x", since: store.damageMet, apps))
     }
 
-    /// The keys that a store tells whoever has come to a place of another; nil if it sends him
-    /// away.
+    /// The keys that `store` sends after a bookmark from `other`; nil if it demands a resync.
     private func told(
         _ store: Store, to place: Bookmark, of other: Store
     ) throws -> [String]? {
@@ -43,7 +42,7 @@ private let orders = Scope("orders@site/s1")!
     }
 
     @Test(arguments: StoreKind.allCases)
-    func `is told what it has not heard, whatever the order in which it came`(
+    func `receives what it has missed, whatever the order of replication`(
         kind: StoreKind
     ) async throws {
         let (_, one, two) = try await stores(kind)
@@ -55,19 +54,19 @@ private let orders = Scope("orders@site/s1")!
         try await two.put(prices, "late", "1")
         try await one.put(orders, "o", "1")
         #expect(try Set(told(two, to: place, of: one) ?? []).isSuperset(of: ["early", "late"]))
-        // The first server tells it by its own position.
+        // The first server resumes from its own feed position.
         #expect(try told(one, to: place, of: one) == ["early", "o"])
         let other = try standing(two)
         #expect(try await one.reconcile(with: two) != nil)
         #expect(try told(one, to: other, of: two)?.filter { $0 == "o" } == ["o"])
-        // An entry of a log comes once, a value that changed lately once more.
+        // A log entry is delivered once, but a recently changed value is delivered again.
         let both = try standing(one)
         #expect(try await two.reconcile(with: one) != nil)
         let again = Set(try #require(try told(two, to: both, of: one)))
         #expect(again == ["a", "early", "late"])
     }
 
-    @Test func `lists anew where not all is that it heard: it may be lost for ever`() async throws {
+    @Test func `must resync if the server lacks records that it has received`() async throws {
         let (mesh, one, two) = try await stores(.sqlite)
         let thief = PeerWriter(mesh.identity("thief"))
         for store in [one, two] { try store.certificates.add(thief.identity.certificate) }
@@ -76,7 +75,7 @@ private let orders = Scope("orders@site/s1")!
         #expect(try told(two, to: place, of: one) == nil)
         #expect(try await two.reconcile(with: one) != nil)
         #expect(try told(two, to: place, of: one) == ["x"])
-        // What a revocation takes away was heard, too.
+        // The same applies if a revocation has removed them.
         let document = Revocation(
             of: thief.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
@@ -86,7 +85,7 @@ private let orders = Scope("orders@site/s1")!
         #expect(try told(two, to: place, of: one) == nil)
     }
 
-    @Test func `lists anew where it heard another history of a log than the one here`()
+    @Test func `must resync if it has read another branch of a forked log`()
         async throws
     {
         let (mesh, one, two) = try await stores(.sqlite)
@@ -97,9 +96,8 @@ private let orders = Scope("orders@site/s1")!
         #expect(try told(two, to: try standing(one), of: one) == nil)
     }
 
-    /// A machine was put back. Of its two beginnings each server has another one, and both have the
-    /// same end.
-    @Test func `is told the beginning of a log that two machines wrote`() async throws {
+    /// The two servers hold different first commits of a forked log, but the same last commit.
+    @Test func `receives the branch of a fork that it has missed`() async throws {
         let (mesh, one, two) = try await stores(.sqlite)
         let clone = PeerWriter(mesh.identity("clone"))
         for store in [one, two] { try store.certificates.add(clone.identity.certificate) }
@@ -116,7 +114,7 @@ private let orders = Scope("orders@site/s1")!
     }
 
     /// A machine that is switched on every morning has a log for each day.
-    @Test func `goes on also where a site has a thousand logs`() async throws {
+    @Test func `can resume at a site with a thousand logs`() async throws {
         let (mesh, one, two) = try await stores(.sqlite)
         let till = mesh.identity("till")
         for store in [one, two] { try store.certificates.add(till.certificate) }
@@ -133,16 +131,16 @@ private let orders = Scope("orders@site/s1")!
         let place = try standing(one)
         #expect(place.checkpoint.map { $0.count < 2000 } == true)
         _ = try await two.ingest(try sales(1001...1010))
-        // An old log may go on, if it is the latest of its server.
+        // An old log can still grow if it is its server's latest.
         try await two.put(orders, "o/last", "sold")
         let news = try #require(try told(two, to: place, of: one)).filter { $0.hasPrefix("o/") }
         #expect(news.sorted() == ((1001...1010).map { "o/\($0)" } + ["o/last"]).sorted())
-        // What this server lacks may be lost for ever.
+        // The second server lacks this log, and may never receive it.
         _ = try await one.ingest(try sales(2000...2000))
         #expect(try told(two, to: try standing(one), of: one) == nil)
     }
 
-    @Test func `is told of no more than a server may tell it, and lists anew instead`()
+    @Test func `must resync if its backlog exceeds the limit`()
         async throws
     {
         let (_, one, two) = try await stores(.sqlite)
@@ -157,9 +155,9 @@ private let orders = Scope("orders@site/s1")!
     }
 }
 
-@Suite(.serialized) struct `Values that contradict each other in a store` {
+@Suite(.serialized) struct `The conflicts in a store` {
     @Test(arguments: StoreKind.allCases)
-    func `are found in parts, and entries of a log are none`(kind: StoreKind) async throws {
+    func `are listed in pages, and exclude log entries`(kind: StoreKind) async throws {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(["orders": .orders, "prices": .prices])
         let one = try kind.open(mesh, mesh.identity("a"))
@@ -170,7 +168,7 @@ private let orders = Scope("orders@site/s1")!
             try await store.put(orders, "o", "of \(store.author)")
         }
         try await one.put(prices, "single", "1")
-        // Both have deleted it: there is nothing to choose from.
+        // Two concurrent tombstones are not a conflict.
         for store in [one, two] {
             try await store.put(prices, "gone", "1")
             try await store.delete(prices, "gone")

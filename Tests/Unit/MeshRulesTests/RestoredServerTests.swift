@@ -15,9 +15,9 @@ private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
 private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, "orders": .orders]
 
-/// Disks that were put back, copied or reverted: what was acknowledged is shown, what was deleted
-/// stays so.
-@Suite struct `A disk that was put back` {
+/// Acknowledged writes must survive a restore or a copy of a server, and deleted values must stay
+/// deleted. Opening a store with `memory` simulates a snapshot that includes the running process.
+@Suite struct `A restored server` {
     private let mesh: TestMesh
     private let centre: Store
     private let identity: DataDirectory.Identity
@@ -49,7 +49,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
             atPath: mesh.path(identity) + name, toPath: mesh.path(identity))
     }
 
-    @Test func `never replaces what it had not seen: both versions are shown`() async throws {
+    @Test func `keeps a write that it has lost as a sibling of a new one`() async throws {
         var till = try await open()
         till.close()
         try keep(".kept")
@@ -65,13 +65,13 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
             #expect(
                 Set(try store.values(prices, "tea")) == ["new", "old, and known to the centre"])
         }
-        // A write that has seen both settles it.
+        // A write that has seen both resolves the conflict.
         try await till.put(prices, "tea", "settled")
         #expect(try await till.reconcile(with: centre) != nil)
         #expect(try centre.values(prices, "tea") == ["settled"])
     }
 
-    @Test func `does not bring back what its lost tail had deleted`() async throws {
+    @Test func `does not resurrect a value that its lost writes had deleted`() async throws {
         let other = try mesh.store(mesh.identity("other"))
         var till = try await open()
         till.close()
@@ -95,7 +95,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         }
     }
 
-    @Test func `writes in another life after each start, and says what it knew`() async throws {
+    @Test func `begins a new writer generation that inherits the previous log`() async throws {
         var till = try await open()
         try await till.put(prices, "a", "1")
         let first = till.author.life
@@ -110,7 +110,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         #expect(try till.values(prices, "a") == ["2"])
     }
 
-    @Test func `says nothing of earlier lives where no write replaces another`() async throws {
+    @Test func `inherits no generations in an append-only namespace`() async throws {
         var till = try await open()
         for order in ["1", "2"] {
             try await till.put(orders, order, "sold")
@@ -123,9 +123,9 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         }
     }
 
-    /// Which of two commits in one place lives is decided by their hashes: each run draws anew.
+    /// The lower commit hash wins a fork, and each run has different hashes.
     @Test(.enabled(if: runsSlowTests), arguments: 0..<8)
-    func `with a machine's memory, so that two things stand in one place, loses neither`(run: Int)
+    func `loses neither branch when a memory snapshot forks its log`(run: Int)
         async throws
     {
         var till = try await open()
@@ -134,7 +134,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         let memory = till.memory
         till.close()
         try keep(".kept")
-        // It runs, writes and is told that this is kept; then all of the machine is put back.
+        // The server acknowledges two writes, and is then restored with its memory.
         till = try await open(memory: memory)
         try await till.put(prices, "stand", "first")
         try await till.put(prices, "a", "first")
@@ -153,7 +153,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         }
     }
 
-    /// A machine is saved, writes a price that the centre replaces, and is put back.
+    /// Takes a snapshot, writes a price that the centre overwrites, and restores the snapshot.
     private func reverted() async throws -> Store {
         var till = try await open()
         try await till.put(prices, "soup", "before")
@@ -170,7 +170,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         return try await open(memory: memory)
     }
 
-    @Test func `with a machine's memory loses nothing where its clock shows it`() async throws {
+    @Test func `loses nothing if a clock jump reveals the memory snapshot`() async throws {
         let till = try await reverted()
         till.beat(at: till.milliseconds - 60_000)
         try await till.put(prices, "tea", "after")
@@ -181,8 +181,8 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         }
     }
 
-    /// The hashes of the two commits decide, so each attempt draws anew.
-    @Test func `with a machine's memory can lose a write while its clock is wrong`() async throws {
+    /// The outcome depends on the hashes of the two commits, which differ in each attempt.
+    @Test func `can lose a write after a memory snapshot while its clock is wrong`() async throws {
         for _ in 0..<40 {
             let site = try await Self()
             let till = try await site.reverted()
@@ -194,7 +194,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         Issue.record("no write was lost, so Guarantees.md can drop this exception")
     }
 
-    @Test func `with a machine's memory takes its own deletion if it has written nothing since`()
+    @Test func `accepts its own lost tombstone if it has not written since the snapshot`()
         async throws
     {
         let till = try await reverted()
@@ -203,7 +203,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
     }
 
     @Test(arguments: [false, true])
-    func `sends followers away after a skip only where positions are ahead of the clock`(
+    func `invalidates feed cursors after a clock jump only if positions are ahead of the clock`(
         isSetBack: Bool
     ) async throws {
         let till = try await open()
@@ -214,7 +214,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         #expect((till.epoch != epoch) == isSetBack)
     }
 
-    @Test func `of which a copy runs too loses nothing of either`() async throws {
+    @Test func `loses no write while a copy of it runs too`() async throws {
         var till = try await open()
         try await till.put(prices, "stand", "1")
         #expect(try await till.reconcile(with: centre) != nil)

@@ -2,22 +2,18 @@
 
 package import MeshCore
 
-/// What the last process of a node left in its store.
+/// The state that a node's previous process left in its store.
 package struct StoredStart: Sendable {
-    /// Whose store it is.
     package let node: NodeID
-    /// The life in which it wrote.
     package let life: Life
-    /// The number that its neighbours knew it by.
+    /// Distinguishes the node's processes in the membership protocol.
     package let incarnation: Incarnation
-    /// The epoch of its feed.
     package let epoch: [UInt8]
-    /// The last position of its feed.
+    /// The last position of the change feed, within `epoch`.
     package let position: FeedPosition
-    /// How many places of the life are written, in all scopes together.
+    /// How many sequence numbers the writer generation has used, summed over all scopes.
     package let written: UInt64
 
-    /// Describes what was left.
     package init(
         node: NodeID, life: Life, incarnation: Incarnation, epoch: [UInt8], position: FeedPosition,
         written: UInt64
@@ -31,26 +27,23 @@ package struct StoredStart: Sendable {
     }
 }
 
-/// How far a store went, as its process leaves it in the memory of the machine for the next one.
+/// A store's progress (see `StoredStart`), which a process leaves in RAM for its successor.
 ///
-/// That memory goes with the machine's power, and a disk that is put back is not as far as it says.
-/// So where the two fit, the next process has all that the last one had.
+/// A power loss erases the mark, and a restored disk is behind it. So if the store matches the
+/// mark, it has everything that the previous process wrote.
 package struct StartMark: Hashable, Sendable {
-    /// The epoch of the feed, which each start draws by chance.
+    /// The feed epoch, which each start chooses at random.
     package let epoch: [UInt8]
-    /// The last position of the feed.
     package let position: FeedPosition
-    /// How many places of the life are written: the one that comes next is written once.
     package let written: UInt64
 
-    /// Describes a store.
     package init(epoch: [UInt8], position: FeedPosition, written: UInt64) {
         self.epoch = epoch
         self.position = position
         self.written = written
     }
 
-    /// Fits no store.
+    /// Matches no store.
     package static let none = StartMark(epoch: [], position: .beginning, written: 0)
 
     fileprivate func fits(_ stored: StoredStart) -> Bool {
@@ -59,33 +52,25 @@ package struct StartMark: Hashable, Sendable {
     }
 }
 
-/// How a new process goes on.
+/// The writer generation, incarnation and feed epoch with which a new process starts.
 package struct StartDecision: Hashable, Sendable {
-    /// Whose store it is.
     package let node: NodeID
-    /// The life in which it writes.
     package let life: Life
-    /// How many places of the life are written.
     package let written: UInt64
-    /// The number that its neighbours know it by.
     package let incarnation: Incarnation
-    /// The epoch of its feed.
     package let epoch: [UInt8]
 
-    /// Judges what was left.
+    /// Continues the previous writer generation, and so its logs, only if the store matches `mark`.
     ///
-    /// A process goes on in the life of the last one if the machine remembers that nothing was
-    /// lost or put back in between. A machine that is put back with its memory does the same as if
-    /// the last process had never ended: that one would go on too. Any other process writes in a
-    /// life of its own, so no place means two things. Each begins an epoch of the feed.
+    /// Otherwise writes may have been lost, and a new generation keeps their sequence numbers from
+    /// being reused. A snapshot that includes memory passes this check, just as a process that was
+    /// running in it would continue. Every start begins a new feed epoch.
     ///
     /// - Parameters:
-    ///   - stored: nil for an empty store.
-    ///   - mark: what the last process left in the machine's memory; nil if nothing is there.
-    ///   - random: 24 bytes by chance.
-    ///   - wall: milliseconds since 1970.
-    ///   - memory: what a process remembers that was put back with the memory of its machine, and
-    ///     so does not start at all; nil for every real start.
+    ///   - stored: Nil for an empty store.
+    ///   - random: 24 random bytes.
+    ///   - wall: Milliseconds since 1970.
+    ///   - memory: Simulates a process that resumes from a memory snapshot; nil for a real start.
     package init(
         _ stored: StoredStart?, mark: StartMark? = nil, node: NodeID, random: [UInt8],
         wall: UInt64, memory: StoredStart? = nil
@@ -105,9 +90,8 @@ package struct StartDecision: Hashable, Sendable {
         incarnation = Self.following(stored?.incarnation, wall: wall, chance: chance)
     }
 
-    /// A node that lost its store does not know how often it started. The clock's seconds are
-    /// higher than any count of starts; where the clock is wrong, peers tell of the higher
-    /// number.
+    /// A node that lost its store does not know how often it has started, so it uses the clock's
+    /// seconds, which exceed any such count. If the clock is wrong, peers report the higher number.
     private static func following(
         _ last: Incarnation?, wall: UInt64, chance: UInt32
     ) -> Incarnation {

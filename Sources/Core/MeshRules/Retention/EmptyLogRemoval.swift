@@ -3,12 +3,12 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Removes sealed logs that hold no records.
+/// Removes logs that hold no records, once their author has signed a summary of how far they went.
 ///
-/// Superseded records keep a log, since a revocation may restore them. So does the evidence of a
-/// fork or of a false seal.
+/// A log with superseded records stays, since a revocation may restore them. So does a log that is
+/// evidence of a fork or of a false summary.
 struct SpentLogRemoval {
-    /// Logs that were sealed or trimmed in this transaction.
+    /// Logs that were summarised or trimmed in this transaction.
     let candidates: Set<LogName>
 
     var needs: Needs {
@@ -18,9 +18,9 @@ struct SpentLogRemoval {
         return needs
     }
 
-    /// - Parameter writer: This node in its current life.
+    /// - Parameter writer: This node in its current writer generation.
     func finish(in work: inout Workspace, writer: Author) {
-        // A copy of this node may have sealed the life in which it still writes.
+        // A clone of this node may have summarised the generation in which this one still writes.
         for log in work.emptyLogs.sorted() where log.author != writer {
             let (head, lives) = (work.head(log), work.lives(in: log.scope))
             guard head.isWhole, lives.isSealed(log.author, through: head.provenTo),

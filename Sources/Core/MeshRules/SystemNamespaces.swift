@@ -5,9 +5,9 @@ internal import MeshCore
 package import MeshReplication
 internal import MeshTrust
 
-/// The namespaces of the mesh itself, whose policies no record can change.
+/// The namespaces that the mesh itself uses. Their policies are fixed, so no record changes them.
 package enum BuiltIn {
-    /// The policy of such a namespace; nil for any other.
+    /// Returns nil for an application's namespace.
     package static func policy(of namespace: String) -> NamespacePolicy? {
         switch namespace {
         case NamespacePolicy.meshNamespace: .mesh
@@ -25,7 +25,7 @@ package enum BuiltIn {
         }
     }
 
-    /// Where the policies of a namespace stand; nil for a namespace of the mesh itself.
+    /// The key that stores a namespace's policies; nil for a system namespace.
     package static func policyKey(of namespace: String) -> KeyName? {
         guard policy(of: namespace) == nil,
             let key = try? NamespacePolicy.key(of: namespace)

@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Notices that time has passed without this process.
+/// Detects jumps of the wall clock, which may mean that the machine was restored from a snapshot.
 ///
-/// A virtual machine that is put back with its memory does not start: its process goes on, and
-/// would write a second time in places of its life. But its clock jumps from the moment of the
-/// snapshot to the present. So a life ends where the clock skips, and the machine is then no worse
-/// than a restored disk. A pause, or a clock that is set, ends a life in vain, which costs a log.
+/// A virtual machine that is restored with its memory does not restart the process, which would
+/// therefore reuse sequence numbers. But its clock jumps from the snapshot's time to the present.
+/// After a jump the node begins a new writer generation with new logs, as it does on a restored
+/// disk. A pause or a clock adjustment is a false alarm, which only costs an extra log.
 package struct Pulse: Sendable {
-    /// The clock has skipped if two beats are further apart than this, either way.
+    /// A larger difference between two ticks, in either direction, counts as a jump.
     package static let millisecondsMax: UInt64 = 2000
 
     private enum Phase {
         case steady
-        /// The next transaction has to end the life.
+        /// The next transaction has to end the generation.
         case skipped
-        /// A transaction was told to. If it fails, so is the next.
+        /// A transaction is ending the generation. If it fails, the next one has to.
         case ending
     }
 
@@ -22,15 +22,13 @@ package struct Pulse: Sendable {
     private var last: UInt64?
     private var machineGeneration: UInt64?
 
-    /// Notices nothing before the first beat.
     package init() {}
 
-    /// Whether the clock has skipped in the present life.
+    /// Whether the clock has jumped during the current generation.
     package var hasSkipped: Bool { phase != .steady }
 
-    /// Notes that the process runs at a time, in milliseconds since 1970.
-    ///
-    /// - Returns: whether the clock has skipped since the last beat.
+    /// Takes the time in milliseconds since 1970, and returns whether it jumped since the last
+    /// tick.
     package mutating func beat(at wall: UInt64) -> Bool {
         defer { last = wall }
         guard let last, max(wall, last) - min(wall, last) > Self.millisecondsMax else {
@@ -42,7 +40,7 @@ package struct Pulse: Sendable {
 
     /// Takes the hypervisor's count of restores, which also reveals those that rewind the clock.
     ///
-    /// - Returns: whether it has changed, which counts as a skip.
+    /// - Returns: Whether it has changed, which counts as a jump.
     package mutating func observe(machineGeneration next: UInt64?) -> Bool {
         defer { machineGeneration = next ?? machineGeneration }
         guard let next, let machineGeneration, next != machineGeneration else { return false }
@@ -50,16 +48,17 @@ package struct Pulse: Sendable {
         return true
     }
 
-    /// Whether a transaction has to end the life. It may come before the first beat after a skip.
+    /// Returns whether the transaction has to end the generation. It checks the clock itself,
+    /// because it may run before the first tick after a jump.
     package mutating func beginTransaction(at wall: UInt64) -> Bool {
         if last != nil { _ = beat(at: wall) }
         if hasSkipped { phase = .ending }
         return hasSkipped
     }
 
-    /// A transaction has begun another life. A skip during that transaction ends that life too.
+    /// Notes that a transaction has begun a new generation. A jump during it stays pending.
     ///
-    /// - Returns: whether the last life ended because the clock had skipped.
+    /// - Returns: Whether the last generation ended because of a jump.
     package mutating func endLife() -> Bool {
         guard phase == .ending else { return false }
         phase = .steady

@@ -3,15 +3,18 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// The fields of a key as the writes of one request find and leave them, one after the other.
+/// Turns a request's puts and patches of one JSON object into records, one for each changed field.
+///
+/// It tracks the object from write to write. A record's `part` is the name of its field. An empty
+/// part refers to the whole object, and a put with it is a *marker* that the object exists.
 struct FieldDraft {
-    /// What the fields hold.
+    /// The JSON value of each field, by name.
     private(set) var values: [[UInt8]: [UInt8]] = [:]
-    /// Fields of which several versions live.
+    /// The fields that have siblings.
     private var disputed: Set<[UInt8]> = []
-    /// The parts of which anything lives, each with the places that a context of it names at most.
+    /// For each part with live versions, an upper bound of the dots in its next version vector.
     private var places: [[UInt8]: Int] = [:]
-    /// Whether the key itself says that it holds a value.
+    /// Whether a marker keeps the object in existence even without fields.
     private var isMarked = false
     /// Nil if the object is permanent.
     private var lifetime: Lifetime?
@@ -44,12 +47,12 @@ struct FieldDraft {
 
     var holdsValue: Bool { isMarked || !values.isEmpty }
 
-    /// The places that a context of a part names at most; of the key as a whole, those of all.
+    /// A record for the whole object supersedes all parts, so its bound is their sum.
     func places(of part: [UInt8]) -> Int {
         part.isEmpty ? places.values.reduce(0, +) : places[part] ?? 0
     }
 
-    /// Bytes of the object.
+    /// The size of the object as JSON.
     private var byteCount: Int {
         // Each member has two quotes, a colon, and a comma or the closing brace.
         max(2, values.reduce(1) { $0 + $1.key.count + $1.value.count + 4 })
@@ -80,8 +83,8 @@ struct FieldDraft {
         return writes
     }
 
-    /// The records that bring the fields to what a write asks for. A field that stays as it is has
-    /// none, so that nobody is overruled by it.
+    /// Returns the records of a write. An unchanged field gets none, so that it does not override a
+    /// concurrent change.
     private mutating func change(
         _ key: RecordKey, to body: [UInt8], isPatch: Bool
     ) throws(WriteRefusal) -> [PartialWrite] {
@@ -91,7 +94,7 @@ struct FieldDraft {
             if isPatch, FieldObject.isNull(value) {
                 next[name] = nil
             } else {
-                // A patch goes into a field; whoever puts an object says what the field is.
+                // A patch is merged into the field, whereas a put replaces it.
                 next[name] = isPatch ? Self.merged(value, into: values[name]) : value
             }
         }
@@ -103,7 +106,7 @@ struct FieldDraft {
         let changed = touched.filter { next[$0] != values[$0] || disputed.contains($0) }
         try check(key, next, adding: changed.filter { next[$0] != nil })
         if next.isEmpty, !isMarked {
-            // What is said of the key as a whole is said of every field.
+            // A new marker supersedes every field, so they need no tombstones.
             (values, disputed, places, isMarked) = ([:], [], [[]: 0], true)
             return [PartialWrite(.put)]
         }
@@ -120,7 +123,6 @@ struct FieldDraft {
         return writes
     }
 
-    /// The key is deleted, with all that is there.
     mutating func delete() {
         (values, disputed, places, isMarked) = ([:], [], [[]: 0], false)
         (lifetime, hasLifetimes) = (nil, false)
@@ -144,7 +146,7 @@ struct FieldDraft {
         return members
     }
 
-    /// What a patch makes of a field; the field itself where it says nothing new.
+    /// Applies a merge patch to a field. If that changes nothing, the original bytes are returned.
     private static func merged(_ patch: [UInt8], into current: [UInt8]?) -> [UInt8] {
         let merged = FieldObject.merge(patch, into: current)
         guard let current, current.first == UInt8(ascii: "{"),

@@ -12,9 +12,10 @@ import Testing
 private let prices = Scope("prices@site/s1")!
 private let all: [String: NamespacePolicy] = ["prices": .prices]
 
-/// What somebody with a valid key signs harms his own records only, and servers that hear parts of
-/// it in different orders come to agree.
-@Suite struct `A liar who shows servers different things` {
+/// A member with a valid key signs contradictory commits. That must harm only its own records, and
+/// servers must converge whatever they receive first. Of overlapping commits, the lower hash wins.
+/// A `run` is a message that extends a log, and a `fill` supplies commits behind its frontier.
+@Suite struct `An equivocating member` {
     private let mesh: TestMesh
     private let centre: Store
     private let liar: PeerWriter
@@ -42,7 +43,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
             proof: CommitProof(noneOf: commit.header), records: [])
     }
 
-    /// A commit of so many records whose identity is on one side of another's.
+    /// Searches for a commit whose hash is below or above that of another.
     private func commit(
         _ writer: PeerWriter, _ keys: [String], first: UInt64, below other: Commit? = nil,
         above lower: Commit? = nil, after previous: Commit? = nil
@@ -59,7 +60,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         }
     }
 
-    /// What a relay makes of a commit: some of its records, and proof of the rest.
+    /// A commit as a relay may send it, with some of its records replaced by their hashes.
     private func part(_ commit: Commit, _ kept: Set<Int>) -> Commit {
         let dropped = Set(commit.records.indices).subtracting(kept)
         let ids = commit.records.map { Record.id(of: $0, in: mesh.root.meshID) }
@@ -75,9 +76,10 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         #expect(try one.root(of: prices) == other.root(of: prices))
     }
 
-    @Test func `holds up nobody's log with a place that only one server saw proven`() async throws {
+    @Test func `cannot block an honest log with a dot that only one server can prove`() async throws
+    {
         let (one, other) = (try await store("one"), try await store("other"))
-        // His first life waits for a policy that is nowhere; his second names it.
+        // Its first generation waits for an unknown policy, and its second depends on the first.
         var invented = liar
         invented.policies["prices"] = .orders
         let waits = try await one.take(invented.message(prices, [try liar.record("x")]))
@@ -92,14 +94,14 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         #expect(try other.values(prices, "later") == ["sold too"])
     }
 
-    @Test func `holds up nobody's log with very many such places`() async throws {
+    @Test func `cannot block an honest log with a hundred unproven dots`() async throws {
         let (one, other) = (try await store("one"), try await store("other"))
         func life(_ number: UInt64) -> PeerWriter {
             var writer = PeerWriter(liar.identity, life: number << 32)
             writer.policies["prices"] = .orders
             return writer
         }
-        // The other server hears of lives that nobody else does, before it hears of what counts.
+        // The other server first receives headers of a hundred irrelevant generations.
         for number in 1000..<UInt64(1100) {
             let junk = life(number)
             _ = try await other.take(junk.message(prices, [try junk.record("x")]))
@@ -119,7 +121,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         #expect(try other.values(prices, "k") == ["sold"])
     }
 
-    @Test func `fills no room with the parts of one commit that lost its place`() async throws {
+    @Test func `cannot evict a losing commit by sending many subsets of another`() async throws {
         let one = try await store("one")
         let winner = try commit(liar, ["a"], first: 1)
         let loser = try commit(liar, (0..<9).map { "k/\($0)" }, first: 1, above: winner)
@@ -132,12 +134,12 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
             )
             .first { $0.header == commit.header }?.proof.presentOffsets ?? []
         }
-        // Records that were dead where a relay got them push out none that lived elsewhere.
+        // The store retains the union of the records that different relays send.
         _ = try await one.take(liar.fill([part(loser, [4])]))
         _ = try await one.take(liar.fill([part(loser, [1, 2])]))
         _ = try await one.take(liar.fill([part(loser, [8])]))
         #expect(try keptOf(loser) == [1, 2, 4, 8])
-        // Every other part that there can be.
+        // Send every possible subset.
         for mask in 1..<1 << 9 {
             _ = try await one.take(
                 liar.fill([part(loser, Set((0..<9).filter { mask & (1 << $0) != 0 }))]))
@@ -147,8 +149,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         #expect(try keptOf(loser) == Array(0..<9))
     }
 
-    @Test func `leaves nothing past the end of his log where a commit before it lost`() async throws
-    {
+    @Test func `leaves no records beyond the frontier when a commit of a run loses`() async throws {
         let (one, other) = (try await store("one"), try await store("other"))
         let first = try commit(liar, ["a", "b", "c"], first: 1)
         for store in [one, other] { _ = try await store.take(liar.run([first])) }
@@ -157,13 +158,13 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
             prices, [try liar.record("g"), try liar.record("h")], first: 5, previous: id(loser))
         _ = try await one.take(liar.run([loser, after], after: 3))
         try await agree(one, other)
-        // It comes in order once it does.
+        // The later commit is accepted once it arrives without the loser.
         _ = try await other.take(liar.run([after], after: 3))
         try await agree(one, other)
         #expect(try one.values(prices, "g") == ["v"])
     }
 
-    @Test func `proves each place that was named, though the commit at it has lost`() async throws {
+    @Test func `cannot invalidate a referenced dot by making its commit lose`() async throws {
         let (one, late) = (try await store("one"), try await store("late"))
         let first = try commit(liar, ["a", "b"], first: 1)
         _ = try await one.take(liar.run([first]))
@@ -173,14 +174,14 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         _ = try await one.take(liar.run([long]))
         let naming = try reader.record("r", "seen", seen: [liar.dot(5)])
         #expect(try await one.take(reader.message(prices, [naming])).stored == 1)
-        // The end of the log moves back; what it showed does not.
+        // The frontier moves back, but the proof of sequence number 5 remains.
         let short = try commit(liar, ["h"], first: 3, below: long, after: first)
         _ = try await one.take(liar.fill([short]))
         try await agree(late, one)
         #expect(try late.values(prices, "r") == ["seen"])
     }
 
-    @Test func `proves each place that was named, though it is past the end of the log`()
+    @Test func `cannot invalidate a referenced dot by shortening its log repeatedly`()
         async throws
     {
         let (one, late) = (try await store("one"), try await store("late"))
@@ -198,7 +199,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         #expect(try late.values(prices, "r") == ["seen"])
     }
 
-    @Test func `is shown to have written twice from the lowest place, whichever was seen first`()
+    @Test func `leaves evidence of its earliest fork, even if a later one was found first`()
         async throws
     {
         let one = try await store("one")
@@ -219,7 +220,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         }
     }
 
-    @Test func `is agreed about where two beginnings of a life say different things`() async throws
+    @Test func `cannot cause divergence with first commits that inherit differently`() async throws
     {
         let (one, other) = (try await store("one"), try await store("other"))
         let old = PeerWriter(liar.identity, life: 1 << 31)
@@ -228,7 +229,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         let inheriting = liar.commit(
             prices, records, inherits: [Inheritance(life: old.author.life, through: 1)])
         let plain = liar.commit(prices, [try liar.record("y")])
-        // The second place is shown to nobody.
+        // No server receives sequence number 2.
         let third = liar.commit(prices, [try liar.record("k", "new")], first: 3)
         for (store, beginning) in [(one, inheriting), (other, plain)] {
             _ = try await store.take(old.run([before]))
@@ -239,9 +240,12 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         #expect(try one.values(prices, "k") == other.values(prices, "k"))
     }
 
-    /// Places have numbers, so what is signed first can name what is signed later.
+    /// Contexts hold sequence numbers and not hashes, so a record can name one that is signed
+    /// later.
     @Test(.enabled(if: runsSlowTests), arguments: [2, 3, 5])
-    func `is agreed about where his values name each other in a circle`(count: Int) async throws {
+    func `cannot cause divergence with values that supersede each other in a cycle`(count: Int)
+        async throws
+    {
         let writers = (0..<count).map { PeerWriter(liar.identity, life: UInt64($0 + 1) << 32) }
         let values = try writers.enumerated().map { index, writer in
             let next = writers[(index + 1) % count]
@@ -251,7 +255,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         var stores: [Store] = []
         for first in 0..<count {
             let store = try await store("s\(first)")
-            // That the places exist is shown before their records come.
+            // Later headers prove that the dots exist before their records arrive.
             for writer in writers {
                 let later = writer.commit(prices, [try writer.record("x")], first: 9)
                 #expect(try await store.take(writer.fill([later])).hasGap)
@@ -272,7 +276,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
             #expect(try store.root(of: prices) == stores[0].root(of: prices))
             #expect(try store.values(prices, "k") == stores[0].values(prices, "k"))
         }
-        // Whoever has seen them can replace them.
+        // An honest write supersedes all of them.
         try await stores[0].put(prices, "k", "sold")
         for store in stores.dropFirst() {
             try await agree(store, stores[0])
@@ -280,9 +284,9 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         }
     }
 
-    /// Which of the two stands is decided by their hashes: each run draws anew.
+    /// The lower commit hash wins a fork, and each run has different hashes.
     @Test(.enabled(if: runsSlowTests), arguments: 0..<6)
-    func `takes no write from a server in the transaction that acknowledges it`(run: Int)
+    func `cannot destroy a write by forking the log in the same transaction`(run: Int)
         async throws
     {
         let identity = mesh.identity("till")
@@ -290,14 +294,14 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         #expect(try await till.reconcile(with: centre) != nil)
         try await till.put(prices, "a", "1")
         try await till.put(prices, "b", "2")
-        // A machine with the same memory went on from there.
+        // A clone of the machine has continued the same log.
         let copy = PeerWriter(identity, life: till.memory.life.value)
         let elsewhere = copy.commit(
             prices, try ["x", "y", "z"].map { try copy.record($0, "copy \(run)") }, first: 3)
         let write = Write(.put, try RecordKey("sold"), contentType: "text/plain", body: [55])
         let others = try (0..<400).map { try copy.record("o/\($0)", "other life") }
         let busy = PeerWriter(identity, life: 77).message(prices, others)
-        // While the first is performed, the others come, and are performed together.
+        // While the first job runs, the other two queue up and then share a transaction.
         async let first = till.ingest([busy])
         async let receipts = till.write(WriteRequest(scope: prices, writes: [write]))
         async let judged = till.ingest([copy.run([elsewhere])])

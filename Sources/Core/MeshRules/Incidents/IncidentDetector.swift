@@ -3,9 +3,10 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Finds rollbacks, repeated receipt numbers and the records of a fork in verified commits.
+/// Finds incidents for the operator in verified commits: forks, rollbacks (a peer returns writes
+/// that this node has lost unnoticed) and receipt numbers that were issued twice.
 struct DamageDetector {
-    /// This mark holds the last time at which the database was known to be incomplete.
+    /// The metadata key of the last time at which the database was known to be incomplete.
     private static let refillMark: String = "refilled"
 
     let node: NodeID

@@ -4,7 +4,8 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshTrust
 
-/// Removes the records of revoked nodes that lie past their cuts or are not in their inventories.
+/// Archives and removes the invalid records of revoked nodes: those beyond the revocation's cutoff
+/// for their log, and those whose commit is missing from its inventory of valid commits.
 ///
 /// `Restoration` runs only after all of them are gone, so the order of nodes and logs is
 /// irrelevant.
@@ -27,13 +28,13 @@ struct RevocationCut {
     private(set) var removed: [(log: LogName, range: ClosedRange<UInt64>)] = []
     /// The logs whose heads must move back.
     private(set) var truncatedLogs: Set<LogName> = []
-    /// Nodes that lost the first commit of a log, and with it what that life inherited.
+    /// Nodes that lost the first commit of a log, and with it what that generation inherited.
     private(set) var disowned: Set<FamilyName> = []
 
-    /// Returns nil if there is nothing to cut.
+    /// Returns nil if there is nothing to do.
     ///
     /// - Parameters:
-    ///   - retired: Nodes whose enrol keys were retired.
+    ///   - retired: Nodes whose enrolment keys were retired.
     ///   - inventoried: Logs of revoked nodes whose inventories have just arrived.
     init?(_ revocations: [Revocation], retired: Set<NodeID>, inventoried: Set<LogName>) {
         if revocations.isEmpty, retired.isEmpty, inventoried.isEmpty { return nil }
@@ -71,8 +72,8 @@ struct RevocationCut {
     private mutating func findCuts(in work: inout Workspace) -> Needs {
         var ends: [LogName: UInt64] = [:]
         for logs in work.logsOf.values {
-            // What stands by its own signatures is not cut. But the log of a retired node goes
-            // whole, since nobody takes its certificate any more: its records are brought anew.
+            // Signed documents survive a revocation. A retired node's log is removed even so,
+            // because peers no longer accept its certificate. Its documents are republished.
             for (log, frontier) in logs
             where !DocumentAdmission.appliesTo(log.scope) || retired.contains(log.author.node) {
                 if let end = work.revoked.end(of: log.author, in: log.scope), frontier > end {
@@ -87,7 +88,7 @@ struct RevocationCut {
         return needs
     }
 
-    /// Takes out commits that did not stand when their node was revoked: its key is in other hands.
+    /// Removes commits that the inventory omits, since they may be signed with a stolen key.
     private mutating func remove(
         _ strays: Strays, of log: LogName, _ ends: inout [LogName: UInt64], in work: inout Workspace
     ) {
@@ -95,10 +96,10 @@ struct RevocationCut {
             work.change(.forgetEvidence(log))
             if !evidence.isEmpty { work.change(.evidence(log, evidence)) }
         }
-        // The log ends with something that stood.
+        // The log must end with a valid commit.
         if let end = strays.end { ends[log] = min(end.first - 1, ends[log] ?? .max) }
         for header in strays.commits where header.last <= ends[log] ?? .max {
-            // Without its beginning nobody takes a log: all of it is fetched again.
+            // Peers accept no log without its first commit, so the entire log is refetched.
             if header.first == 1 { return ends[log] = 0 }
             removals += header.range.map { .remove(log, $0) }
             removals.append(.removeCommit(log, first: header.first))
@@ -106,7 +107,7 @@ struct RevocationCut {
         }
     }
 
-    /// The commits in which the logs are cut are known: a commit stands whole or not at all.
+    /// Truncates the logs. A commit that straddles a cutoff is removed entirely.
     private mutating func truncate(_ ends: [LogName: UInt64], in work: inout Workspace) {
         for (log, end) in ends.sorted(by: { $0.key < $1.key }) {
             let straddling = work.commits(of: log, overlapping: (end + 1)...(end + 1)).first

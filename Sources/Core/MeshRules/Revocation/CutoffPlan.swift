@@ -5,9 +5,9 @@ internal import MeshCrypto
 package import MeshReplication
 package import MeshTrust
 
-/// What a revocation would let stand of one log, by what a server holds of it.
+/// Plans the cutoff of one log for a revocation: the sequence number up to which it stays valid.
 ///
-/// A store shows it the log's commits in order until it `isDecided`, and then asks for the cut.
+/// The store adds the log's commits in order until `isDecided`, and then calls `cutoff`.
 package struct CutPlan {
     private let log: LogName
     private let frontier: UInt64
@@ -16,10 +16,10 @@ package struct CutPlan {
     private var through: UInt64
     private var holdsRecords = false
 
-    /// Begins a plan; nil for a log whose records stand by signatures of their own.
+    /// Returns nil for a log of signed documents, which survive their author's revocation.
     ///
-    /// - Parameter since: the first commit with a record stamped at this time or later is cut off,
-    ///   with all that follows. In milliseconds since 1970.
+    /// - Parameter since: Milliseconds since 1970. The first commit with a record from this time or
+    ///   later is revoked, with all that follow it.
     package init?(of log: LogName, frontier: UInt64, family: Family, since: UInt64?) {
         if DocumentAdmission.appliesTo(log.scope) { return nil }
         (self.log, self.frontier, self.family, self.since) = (log, frontier, family, since)
@@ -43,7 +43,7 @@ package struct CutPlan {
         record.isAutomatic ? record.lifetime?.start ?? record.stamp : record.stamp
     }
 
-    /// The cut, and the lists of commits that it names; nil where nobody needs the log.
+    /// The cutoff and its inventory (lists of the valid commits); nil if the log is not needed.
     package func cut(
         of held: HeldHeaders, damage: Set<Damage>, in mesh: MeshID
     ) -> (cut: Revocation.Cut, lists: [[UInt8]])? {
@@ -54,8 +54,8 @@ package struct CutPlan {
         return (Revocation.Cut(scope: log.scope, life: life, through: through, lists: names), lists)
     }
 
-    /// Whether no commit that stands can be missing here. One can where something has rotted, or
-    /// where what is cut off may have replaced what never came.
+    /// Whether this server knows all valid commits. It may not if data is corrupt, or if revoked
+    /// records may have superseded commits that therefore never arrived.
     private func isComplete(_ chain: [CommitHeader], _ damage: Set<Damage>) -> Bool {
         guard let head = family.heads[log.author.life], head.firstHole == nil,
             chain.first?.first == 1, !damage.contains(where: { $0.log == nil || $0.log == log })
@@ -66,8 +66,8 @@ package struct CutPlan {
         return through == frontier || !hasGap
     }
 
-    /// A commit that was superseded before it came is known by the next one. It is listed, since
-    /// another server may keep it. So is what shows that a machine was put back.
+    /// Includes commits that are known only as the predecessor of a stored one, since another
+    /// server may hold them. The evidence of forks is included too.
     private func lists(of held: HeldHeaders, in mesh: MeshID) -> [[UInt8]] {
         var standing: [Digest] = []
         for header in held.chain + held.evidence.map(\.header) {
@@ -81,19 +81,18 @@ package struct CutPlan {
 
 /// Every header that a server holds of one log.
 package struct HeldHeaders {
-    /// Those of its commits, in order.
+    /// In sequence order.
     package let commits: [CommitHeader]
     private let end: CommitHeader?
     fileprivate let evidence: [SignedHeader]
 
-    /// Takes those of commits in order, that of the log's end, and those kept as evidence.
     package init(commits: [CommitHeader], end: CommitHeader?, evidence: [SignedHeader]) {
         (self.commits, self.end, self.evidence) = (commits, end, evidence)
     }
 
     fileprivate var chain: [CommitHeader] { commits + [end].compactMap(\.self) }
 
-    /// What a revocation does not list; nil where it lists everything.
+    /// The headers that a revocation's inventory omits; nil if there are none.
     package func strays(by inventory: Inventory, in mesh: MeshID) -> Strays? {
         func isStray(_ header: CommitHeader) -> Bool {
             !DocumentAdmission.appliesTo(header.scope) && !inventory.lists(header.id(in: mesh))

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// How much goes of what is kept of superseded records, where there is more than there is room for.
+/// Calculates how many retained superseded records to delete when they exceed their capacity.
+///
+/// The capacity is divided among the shares (see `UndoShare`) by max-min fairness.
 package enum Trim {
-    /// Records that one trim takes away of each class, at most.
+    /// The maximum number of records that one trim deletes from each `UndoClass`.
     package static let rowsMax = 2048
-    /// Records beyond the room before a trim is worth its while.
+    /// A trim is worthwhile only once the capacity is exceeded by this many records.
     package static let slack = 512
     private static let estimateMarginBytes: Int = 1 << 20
 
-    /// By how much each share has more than its part, where all have more than there is room for:
-    /// those that have most make way for those that have less.
+    /// How much each share has to lose for the total to fit. The largest shares lose first.
     static func excess(
         of shares: [UndoShare: UndoUsage], room: UndoUsage
     ) -> [UndoShare: UndoUsage] {
@@ -23,7 +24,7 @@ package enum Trim {
         return excess
     }
 
-    /// How many of the oldest of each share are looked at: no more than go at once.
+    /// How many of each share's oldest records to read, up to `rowsMax` in total.
     static func rows(of excess: [UndoShare: UndoUsage]) -> [UndoShare: Int] {
         var (left, rows) = (rowsMax, [UndoShare: Int]())
         let order = excess.sorted { one, other in
@@ -31,7 +32,7 @@ package enum Trim {
                 > (other.value.bytes, other.value.rows, other.key.number)
         }
         for (share, over) in order where left > 0 {
-            // By bytes nobody knows yet how many it takes.
+            // It is not yet known how many records make up an excess of bytes.
             let wanted = over.bytes > 0 ? left : min(over.rows, left)
             rows[share] = wanted
             left -= wanted
@@ -47,7 +48,7 @@ package enum Trim {
         return max(excess.rows, excess.bytes / average + estimateMarginBytes / average + 1)
     }
 
-    /// By how much each goes beyond the highest level at which all together fit the room.
+    /// Finds the highest cap under which the total fits, and returns each share's excess over it.
     private static func above(_ amounts: [UndoShare: Int], _ room: Int) -> [UndoShare: Int] {
         guard amounts.values.reduce(0, +) > room else { return [:] }
         var (low, high) = (0, amounts.values.max() ?? 0)

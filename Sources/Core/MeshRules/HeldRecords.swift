@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshCrypto
+package import MeshReplication
+
+/// A stored record, live or superseded. It is a class so that a copy costs one retain.
+package final class HeldVersion: Sendable {
+    package let dot: Dot
+    /// The hash of the record's bytes, which was verified when they were read.
+    package let id: Digest
+    package let record: Record
+    /// The merge kind of the policy under which it was written.
+    package let merge: MergeKind
+    /// The decoded body if the record is a counter cell, which is one node's share of a counter.
+    package let cell: CounterCell?
+
+    package init(dot: Dot, id: Digest, record: Record, merge: MergeKind) {
+        self.dot = dot
+        self.id = id
+        self.record = record
+        self.merge = merge
+        cell = merge == .counter ? CounterCell(record) : nil
+    }
+
+    /// The version as the merge rule sees it.
+    package var version: Version {
+        Version(
+            dot: dot, part: record.part, context: record.context, stamp: record.stamp, merge: merge,
+            cell: cell)
+    }
+}
+
+/// A stored commit (consecutive records under one signature), with the state of its rows.
+package struct HeldCommit: Sendable {
+    package struct Row: Sendable {
+        /// The record's stored hash if `isHashTrusted`, and otherwise the hash of its bytes.
+        package let id: Digest
+        /// Whether nothing supersedes it.
+        package let isLive: Bool
+        /// Whether the stored hash shows no sign of corruption.
+        package let isNamed: Bool
+        /// Whether the bytes match the hash.
+        package let isWhole: Bool
+
+        package init(id: Digest, isLive: Bool, isNamed: Bool = true, isWhole: Bool = true) {
+            self.id = id
+            self.isLive = isLive
+            self.isNamed = isNamed
+            self.isWhole = isWhole
+        }
+    }
+
+    package let header: CommitHeader
+    package let signature: Signature
+    /// Lists the Merkle leaves that have rows here, live or superseded, and the others' hashes.
+    package let proof: CommitProof
+    /// Recovers the hash of a lost record.
+    package let parity: LeafParity
+    /// The rows by sequence number. A lost row is absent although the proof lists it.
+    package let rows: [UInt64: Row]
+
+    package init(
+        header: CommitHeader, signature: Signature, proof: CommitProof, parity: LeafParity,
+        rows: [UInt64: Row]
+    ) {
+        self.header = header
+        self.signature = signature
+        self.proof = proof
+        self.parity = parity
+        self.rows = rows
+    }
+}

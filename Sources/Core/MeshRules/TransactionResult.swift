@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshReplication
+package import MeshTrust
+
+/// What the store has to do after a call of `RecordTransaction.resume`.
+package enum Step: Sendable {
+    /// Apply the changes, perform the reads, and resume the transaction.
+    case more([Change], Needs)
+    /// Apply the changes and commit.
+    case done([Change], Conclusion)
+}
+
+/// The outcome of a transaction, which the store acts on once the changes are durable.
+package struct Conclusion: Sendable {
+    /// One result for each job, in order.
+    package var answers: [JobAnswer] = []
+    /// This node's new commits, ready to be sent to peers.
+    package var committed: [CommitsMessage] = []
+    /// The revocations that took effect.
+    package var revoked: [Revocation] = []
+    /// Whether revocation records were removed with a commit that lost a fork.
+    package var hasLostRevocations = false
+    /// Whether policies may have changed.
+    package var touchesPolicies = false
+    package var touched = TouchedKeys()
+    package var growth = LogGrowth()
+    /// Whether superseded records exceed their capacity, so that a trim job should follow.
+    package var wantsTrim = false
+    /// This node's writer generation after the transaction.
+    package var life: Life
+    /// The feed epoch that the transaction began, if any.
+    package var epoch: [UInt8]?
+    /// The last timestamp that was issued.
+    package var stamp: HybridTime
+    /// This and the next two values are passed to the next transaction in its `RuleInput`.
+    package var deferredClaims: DeferredClaims = DeferredClaims()
+    package var historyGaps: HistoryGaps = HistoryGaps()
+    package var cache: RuleCache = RuleCache()
+    package var findings: Findings = Findings()
+    package var counts = RuleCounts()
+}
+
+/// The events that transactions count for metrics.
+package struct RuleCounts: Hashable, Sendable {
+    package var written = 0
+    package var ingested = 0
+    /// Changes that may have given a key a lifetime, or taken one away.
+    package var lifetimeChanges = 0
+    package var signatures = 0
+    package var verifications = 0
+    package var forks = 0
+    package var rewritten = 0
+    package var damaged = 0
+    package var signedAgain = 0
+    package var recordsRevoked = 0
+    package var recordsRestored = 0
+    package var undoDropped = 0
+    package var losersDropped = 0
+    package var contextsCut = 0
+    package var sealed = 0
+    package var logsForgotten = 0
+    package var waiting = 0
+    package var transferred = 0
+    package var transfersRefused = 0
+    package var retriesReconciled = 0
+    package var retriesUnverified = 0
+    package var purged = 0
+    package var purgedRefused = 0
+
+    package init() {}
+
+    package mutating func add(_ other: RuleCounts) {
+        lifetimeChanges += other.lifetimeChanges
+        written += other.written
+        ingested += other.ingested
+        signatures += other.signatures
+        verifications += other.verifications
+        forks += other.forks
+        rewritten += other.rewritten
+        damaged += other.damaged
+        signedAgain += other.signedAgain
+        recordsRevoked += other.recordsRevoked
+        recordsRestored += other.recordsRestored
+        undoDropped += other.undoDropped
+        losersDropped += other.losersDropped
+        contextsCut += other.contextsCut
+        sealed += other.sealed
+        logsForgotten += other.logsForgotten
+        waiting += other.waiting
+        transferred += other.transferred
+        transfersRefused += other.transfersRefused
+        retriesReconciled += other.retriesReconciled
+        retriesUnverified += other.retriesUnverified
+        purged += other.purged
+        purgedRefused += other.purgedRefused
+    }
+}

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshCrypto
+package import MeshReplication
+
+/// The result of one write.
+package struct Receipt: Sendable {
+    /// Identifies the new version; nil if the write needed no record.
+    package let dot: Dot?
+    /// The key's live versions after the write. `compacted` may shorten the list.
+    package let live: [Dot]
+    /// Whether the key had no record before.
+    package let isNew: Bool
+    /// For a counter, its value at this node after the write.
+    package let value: Int64?
+    /// The receipt number, if the write asked for one.
+    package var number: SerialNumber?
+    private let tag: String?
+
+    /// - Parameter tag: The key's entity tag, which is needed if `live` is incomplete.
+    package init(
+        dot: Dot?, live: [Dot], isNew: Bool, value: Int64? = nil, tag: String? = nil,
+        number: SerialNumber? = nil
+    ) {
+        self.dot = dot
+        self.live = live
+        self.isNew = isNew
+        self.value = value
+        self.tag = tag
+        self.number = number
+    }
+
+    /// The key's entity tag after the write.
+    package var etag: String { tag ?? EntityTag.of(live) }
+
+    /// Whether `etag` can be computed from `live`.
+    package var listsAllVersions: Bool { tag == nil || tag == EntityTag.of(live) }
+
+    /// The form that is stored for retries. It shortens `live`, which has a dot for every field.
+    package var kept: Receipt {
+        guard live.count > Self.liveMax else { return self }
+        var last: [Author: Dot] = [:]
+        for dot in live { last[dot.author] = max(last[dot.author] ?? dot, dot) }
+        return Receipt(
+            dot: dot, live: dot == nil ? last.values.sorted() : [], isNew: isNew, value: value,
+            tag: etag, number: number)
+    }
+
+    private static let liveMax = 4
+}
+
+extension Receipt: Hashable {
+    /// A receipt equals its compacted form.
+    package static func == (one: Receipt, other: Receipt) -> Bool {
+        (one.dot, one.etag, one.isNew, one.value, one.number) == (
+            other.dot, other.etag, other.isNew, other.value, other.number
+        )
+    }
+
+    package func hash(into hasher: inout Hasher) {
+        hasher.combine(dot)
+        hasher.combine(etag)
+    }
+}
+
+/// Hashes the dots of a key's live versions, so nodes with the same versions get the same tag.
+package enum EntityTag {
+    package static func of(_ dots: [Dot]) -> String {
+        var writer = WireWriter(reserving: 48 * dots.count)
+        for dot in dots.count > 1 ? dots.sorted() : dots {
+            writer.author(dot.author)
+            writer.u64(dot.sequence)
+        }
+        return Hex.encode(Blake2b.hash(writer.bytes).array.prefix(12))
+    }
+}

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshReplication
+
+/// Why a client's request was refused. A refused request writes no record.
+package enum WriteRefusal: Error, Hashable, Sendable {
+    /// No policy of that namespace is known here.
+    case unknownNamespace(String)
+    /// The policy does not let this node write there.
+    case notGranted(Scope)
+    /// This node was revoked, so no peer would accept its writes.
+    case revoked
+    /// The key does not meet the write's condition. `current` is its entity tag.
+    case preconditionFailed(current: String?)
+    /// A write-once key already has a value.
+    case exists(RecordKey)
+    /// The idempotency key was used for another request.
+    case idempotencyMismatch
+    /// The namespace's merge kind does not support the write.
+    case wrongMerge(String)
+    /// A namespace that merges by field needs a JSON object with valid field names.
+    case notFields(String)
+    /// An increment has no idempotency key, so its retry could not be recognised.
+    case unnamed(RecordKey)
+    /// An increment is zero or out of range.
+    case amount(String)
+    /// An increment would overflow the counter.
+    case counterFull(String)
+    /// A decrement with a floor exceeds the counter's value, or this server's rights to it.
+    case floor(FloorShortage)
+    /// This server has promised never to apply the request.
+    case fenced(RequestFence.Reason)
+    case outcomeUnknown(UnknownOutcome)
+    /// The generation that the request names has ended.
+    case generationEnded
+    /// The request exceeds the limit that the message names.
+    case limit(String)
+    /// The caller's own validation failed. See `WriteRequest.Part.objection`.
+    case objection(String)
+    /// The write with this index in a client's batch was refused.
+    indirect case inBatch(Int, WriteRefusal)
+}
+
+/// Explains why a decrement of a bounded counter was refused. The counter's value is divided into
+/// rights, and each server may subtract only those that it holds.
+package struct FloorShortage: Hashable, Sendable {
+    /// The rights that this server would have to obtain.
+    package let lacking: RightsMessage
+    /// The counter's value, as far as this server knows.
+    package let value: Int64
+    /// How much of the value this server may subtract.
+    package let own: Int64
+    /// The other servers with rights, the largest holder first.
+    package let holders: [CounterRights.Holder]
+    /// The rights that later writes of the request lack.
+    package var further: [RightsSearch.Need] = []
+    /// The index of the increment in a client's batch.
+    package var batchIndex: Int?
+}
+
+extension FloorShortage: CustomStringConvertible {
+    /// The explanation for the client.
+    package var description: String {
+        let left = "'\(lacking.key)' has \(value) left"
+        return holders.isEmpty
+            ? left
+            : left
+                + "; this server holds the rights to \(own) and could not obtain more from its peers"
+    }
+}

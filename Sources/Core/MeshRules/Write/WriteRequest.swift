@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshReplication
+
+/// One write that a client requests.
+package struct Write: Sendable {
+    package var effect: Effect
+    package var key: RecordKey
+    /// The write is refused unless the key meets this precondition.
+    package var condition: Condition
+    /// The time to live of a put or patch, within `Lifetime.validSeconds`.
+    package var ttlSeconds: UInt32?
+    /// Whether a deletion is a server's expiry of the key.
+    package var isExpiry: Bool = false
+    /// The series from which a log entry takes its receipt number.
+    package var series: String?
+
+    package enum Effect: Hashable, Sendable {
+        case put(contentType: String, body: [UInt8])
+        case delete
+        /// Adds to a counter. With a floor, a negative amount may not take it below zero.
+        case increment(Int64, hasFloor: Bool = false)
+        /// Applies a JSON merge patch (RFC 7396).
+        case patch([UInt8])
+
+        /// Whether a namespace of this merge kind accepts the effect.
+        func isOf(_ merge: MergeKind) -> Bool {
+            switch (self, merge) {
+            case (.put, .register), (.put, .log), (.put, .fields): true
+            case (.delete, .register), (.delete, .fields): true
+            case (.increment, .counter), (.patch, .fields): true
+            default: false
+            }
+        }
+
+        /// The plural noun for error messages.
+        var name: String {
+            switch self {
+            case .put: "values"
+            case .delete: "deletions"
+            case .increment: "increments"
+            case .patch: "patches"
+            }
+        }
+    }
+
+    package var kind: Record.Kind {
+        if case .delete = effect { .delete } else { .put }
+    }
+
+    /// The media type; empty where the write has none.
+    package var contentType: String {
+        if case .put(let type, _) = effect { type } else { "" }
+    }
+
+    /// The value or the patch.
+    package var body: [UInt8] {
+        switch effect {
+        case .put(_, let body), .patch(let body): body
+        case .delete, .increment: []
+        }
+    }
+
+    /// A precondition on the state of a key.
+    package indirect enum Condition: Hashable, Sendable {
+        case none
+        /// The key's entity tag is one of these.
+        case matches([String])
+        case holdsValue
+        case holdsNone
+        /// The key's entity tag is none of these.
+        case differs([String])
+        case both(Condition, Condition)
+
+        /// - Parameter state: The key's entity tag; nil if the key has no record.
+        func holds(of state: String?, holdsValue: Bool) -> Bool {
+            switch self {
+            case .none: true
+            case .matches(let tags): state.map { tags.contains($0) } ?? false
+            case .holdsValue: holdsValue
+            case .holdsNone: !holdsValue
+            case .differs(let tags): state.map { !tags.contains($0) } ?? true
+            case .both(let one, let other):
+                one.holds(of: state, holdsValue: holdsValue)
+                    && other.holds(of: state, holdsValue: holdsValue)
+            }
+        }
+    }
+
+    package init(_ effect: Effect, _ key: RecordKey, condition: Condition = .none) {
+        self.effect = effect
+        self.key = key
+        self.condition = condition
+    }
+
+    package init(
+        _ kind: Record.Kind, _ key: RecordKey, contentType: String = "", body: [UInt8] = [],
+        condition: Condition = .none
+    ) {
+        self.init(
+            kind == .delete ? .delete : .put(contentType: contentType, body: body), key,
+            condition: condition)
+    }
+}
+
+/// Writes to one or more scopes, which this server applies atomically.
+package struct WriteRequest: Sendable {
+    /// Writes of one scope.
+    package struct Part: Sendable {
+        package var scope: Scope
+        package var writes: [Write]
+        /// A validation error that the caller has found. It is ignored if the writes were applied
+        /// before, because a retry must get the first attempt's response whatever has changed.
+        package var objection: WriteRefusal?
+        /// Validates the objects that the patches would produce. Retries are exempt, as above.
+        package var validator: PatchResult.Validator?
+        /// Lets a refusal name the write of a batch that caused it.
+        package var positions: BatchPositions = BatchPositions()
+
+        package init(scope: Scope, writes: [Write]) {
+            self.scope = scope
+            self.writes = writes
+        }
+    }
+
+    package var first: Part
+    /// Each scope appears in only one part.
+    package var others: [Part]
+    /// The idempotency key, and a hash of the request.
+    package var idempotency: (name: String, request: Digest)? {
+        didSet { naming = idempotency.map(RequestNaming.init) }
+    }
+    /// `idempotency` in the form that records and the store use.
+    private(set) var naming: RequestNaming?
+    /// Is attached to the records, except those of counters.
+    package var origin: WriteOrigin?
+    /// Whether an earlier attempt got no definite response, and so may still be applied somewhere.
+    package var isRetry: Bool = false
+    /// The generation that must write the records, so that they follow earlier ones in its log.
+    package var author: Author?
+    /// Whether the request is only checked. It gets receipts only for what was applied before.
+    package var isDryRun: Bool = false
+
+    package init(
+        _ first: Part, _ others: [Part] = [], idempotency: (name: String, request: Digest)? = nil
+    ) {
+        self.first = first
+        self.others = others
+        self.idempotency = idempotency
+        naming = idempotency.map(RequestNaming.init)
+    }
+
+    package init(
+        scope: Scope, writes: [Write], idempotency: (name: String, request: Digest)? = nil
+    ) {
+        self.init(Part(scope: scope, writes: writes), idempotency: idempotency)
+    }
+
+    package var scope: Scope { first.scope }
+
+    /// The number of writes in all parts.
+    package var count: Int { others.reduce(first.writes.count) { $0 + $1.writes.count } }
+
+    /// All parts, each with the index of its first write in the request.
+    var parts: [RequestPart] {
+        var parts: [RequestPart] = [RequestPart(first, of: self, start: 0)]
+        var start: Int = first.writes.count
+        for part in others {
+            parts.append(RequestPart(part, of: self, start: start))
+            start += part.writes.count
+        }
+        return parts
+    }
+}
