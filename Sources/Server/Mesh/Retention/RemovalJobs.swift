@@ -46,7 +46,7 @@ struct RemovalJobs: Sendable {
             }
             hasFailed = false
         } onFailure: {
-            log(.expiryFailed, "Could not expire records; trying again.", $0)
+            log(.expiryFailed, "Could not expire records; trying again.", for: $0)
         }
         store.attempt(Self.saving) { try expirer.saveProgress(isStopping: true) }
     }
@@ -79,7 +79,7 @@ struct RemovalJobs: Sendable {
                 updateIndex()
             }
         } onFailure: {
-            log(.retentionFailed, "Could not remove expired records; trying again later.", $0)
+            log(.retentionFailed, "Could not remove expired records; trying again later.", for: $0)
         }
     }
 
@@ -105,14 +105,14 @@ struct RemovalJobs: Sendable {
                 }
             }
         } onFailure: {
-            log(.erasureDelayed, "An erasure failed and will be retried", $0)
+            log(.erasureDelayed, "An erasure failed and will be retried", for: $0)
         }
     }
 
     /// Lets the index read removals before the feed forgets them. If it misses any, it is rebuilt.
     private func updateIndex() { store.attempt("update the query index") { try index.catchUp() } }
 
-    private func log(_ code: LogCode, _ message: Logger.Message, _ error: any Error) {
+    private func log(_ code: LogCode, _ message: Logger.Message, for error: any Error) {
         logger.log(code, message, metadata: ["error": "\(error)"])
     }
 }
