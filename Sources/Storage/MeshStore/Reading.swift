@@ -20,7 +20,7 @@ package struct StoredChange: Sendable {
     package let position: FeedPosition
     /// What stands of the key now; nil if nothing does, or where that was not asked for.
     package let state: KeyState?
-    /// Why the key has no records left, if retention or an erasure removed them.
+    /// `PagedFeed` sets this if retention or an erasure has removed all records of the key.
     package var removal: Removal?
 }
 
@@ -67,8 +67,7 @@ extension RecordSnapshot {
 
     /// A page of the feed. See `Store.changes`.
     func changes(
-        after position: FeedPosition, limit: Int, showsState: (Scope) -> Bool,
-        removal: (KeyName) throws -> Removal?
+        after position: FeedPosition, limit: Int, showsState: (Scope) -> Bool
     ) throws -> (changes: [StoredChange], position: FeedPosition) {
         var reached = position
         var states: [KeyName: KeyState?] = [:]
@@ -85,23 +84,10 @@ extension RecordSnapshot {
             // Keys may hold many versions.
             if bytes > StoreLimits.pageBytes { return (changes, reached) }
             reached = entry.position
-            let change: StoredChange
-            switch entry {
-            case .came(let scope, let held, let position):
-                let key = held.record.key
-                change = StoredChange(
-                    scope: scope, key: key,
-                    version: StoredVersion(held, at: position),
-                    position: position,
-                    state: try state(of: KeyName(scope: scope, key: key)))
-            case .went(let name, let position):
-                change = StoredChange(
-                    scope: name.scope, key: name.key, version: nil, position: position,
-                    state: try state(of: name),
-                    removal: showsState(name.scope)
-                        ? try removal(name) : nil
-                )
-            }
+            let (scope, key, version) = entry.parts
+            let change = StoredChange(
+                scope: scope, key: key, version: version, position: entry.position,
+                state: try state(of: KeyName(scope: scope, key: key)))
             bytes += change.state?.versions.reduce(0) { $0 + $1.record.body.count } ?? 0
             changes.append(change)
         }
@@ -271,11 +257,7 @@ extension Store: SnapshotSource {
     package func changes(
         after position: FeedPosition, limit: Int, showsState: (Scope) -> Bool = { _ in false }
     ) throws -> (changes: [StoredChange], position: FeedPosition) {
-        try read { snapshot in
-            try snapshot.changes(after: position, limit: limit, showsState: showsState) {
-                try purging.removal(of: $0, in: snapshot, root: identity.root)
-            }
-        }
+        try read { try $0.changes(after: position, limit: limit, showsState: showsState) }
     }
 
     /// Where a follower goes on that has come to a position of an epoch; nil where it must list

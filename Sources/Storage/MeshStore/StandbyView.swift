@@ -112,9 +112,7 @@ package final class StandbyView: IndexSource {
             guard try position >= Self.horizon(in: snapshot) else {
                 throw StoreError.unavailable("the feed has forgotten removals that were not read")
             }
-            return try snapshot.changes(after: position, limit: limit, showsState: showsState) {
-                _ in nil
-            }
+            return try snapshot.changes(after: position, limit: limit, showsState: showsState)
         }
     }
 

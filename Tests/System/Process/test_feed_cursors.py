@@ -5,7 +5,11 @@ import json
 import re
 import shutil
 
+import pytest
+from harness import eventually, old_programs
+
 from .node import problem
+from .test_feed import Consumer, lines
 
 FEED = "/v1/changes?follow=false"
 NDJSON = {"Accept": "application/x-ndjson"}
@@ -53,6 +57,23 @@ def test_a_consumer_resumes_at_a_neighbour(centre):
     since = f"&since={checkpoint(centre, '&namespace=orders')}"
     assert keys(second, "&namespace=orders" + since) == []
     assert set(keys(second, since)) == {"a", "b"}
+
+
+@pytest.mark.release
+def test_consumers_fail_over_between_releases(centre):
+    centre.namespace("orders", "log")
+    old = centre.mesh.join("old", "hq")
+    old.programs = old_programs("b789e0fb")
+    old.start(f"--mesh-seeds={centre.address}")
+    consumer = Consumer(namespaces=["orders"])
+    since = ""
+    for key, server in zip("abcd", [centre, old] * 2, strict=True):
+        create(centre, f"orders/{key}")
+        eventually(lambda k=key: old.http("GET", f"/v1/records/orders/{k}").status == 200, "the order")
+        *records, last = lines(server, "namespace=orders" + since)
+        since = f"&since={last['checkpoint']}"
+        assert [record["key"] for record in records] == [key]
+        assert [event.get("key") for event in consumer.read(server)] == [key]
 
 
 def test_a_consumer_resumes_inside_a_batch(centre):

@@ -37,8 +37,13 @@ private let orders = Scope("orders@site/s1")!
         guard let start = try store.bookmarks.resume(place, of: other.epoch, apps) else {
             return nil
         }
-        return try store.changes(after: start.position, limit: 5000).changes
-            .filter { apps($0.scope) && !start.covers($0) }.map(\.key.description)
+        var feed = PagedFeed(store, from: start, filter: .init(scopes: { !$0.isOfMesh }))
+        var keys: [String] = []
+        while true {
+            let page = try feed.nextPage(at: .zero)
+            keys += page.changes.map(\.key.description)
+            if page.isCaughtUp { return keys }
+        }
     }
 
     @Test(arguments: StoreKind.allCases)

@@ -246,24 +246,30 @@ package struct ScopeFollower: Sendable {
         !progress.isAttached && progress.covers(version.dot)
     }
 
-    /// Sends a retried log entry only once, and a key's state only with the last of its versions.
     private func item(
         _ version: StoredVersion, of versions: [StoredVersion],
         wasPassed: (StoredVersion) -> Bool, willFollow: (StoredVersion) -> Bool
     ) -> FeedItem? {
-        let others = versions.lazy.filter { $0.dot != version.dot }
-        guard version.merge == .log else {
-            if others.contains(where: { $0.merge != .log && willFollow($0) }) { return nil }
-            let key = KeyName(scope: scope, key: version.record.key)
-            return FeedItem(stateOf: key, versions, generation: progress.generation)
+        let isDue: Bool = Self.needsEvent(
+            version, among: versions, wasSent: { progress.covers($0.dot) || wasPassed($0) },
+            willFollow: willFollow)
+        guard isDue else { return nil }
+        if version.merge == .log { return FeedItem(entry: version, among: versions, in: scope) }
+        let key = KeyName(scope: scope, key: version.record.key)
+        return FeedItem(stateOf: key, versions, generation: progress.generation)
+    }
+
+    /// A retried log entry is sent once, and a state is sent with the last of its versions.
+    package static func needsEvent(
+        _ version: StoredVersion, among versions: [StoredVersion],
+        wasSent: (StoredVersion) -> Bool, willFollow: (StoredVersion) -> Bool
+    ) -> Bool {
+        !versions.contains { other in
+            guard other.dot != version.dot else { return false }
+            guard version.merge == .log else { return other.merge != .log && willFollow(other) }
+            guard let write = OneWrite(other.record, other.merge) else { return false }
+            return write == OneWrite(version.record, .log) && wasSent(other)
         }
-        let isRepeated = others.contains { other in
-            guard let write = OneWrite(other.record, other.merge),
-                write == OneWrite(version.record, .log)
-            else { return false }
-            return progress.covers(other.dot) || wasPassed(other)
-        }
-        return isRepeated ? nil : FeedItem(entry: version, among: versions, in: scope)
     }
 
     // MARK: Catching up

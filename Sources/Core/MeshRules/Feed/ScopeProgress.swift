@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
+package import MeshReplication
 package import MeshTrust
 
 /// What one change-feed consumer has received of one scope. It consists of sequence numbers per
@@ -13,7 +14,10 @@ package struct ScopeProgress: Sendable {
     package enum Cursor: Sendable {
         /// The feed continues from it.
         case valid
-        /// It is missing, expired or from another server.
+        /// It is from this server, but its row is gone. Only the logs show whether the row was
+        /// purged or lost in a rollback.
+        case unverified
+        /// It is missing or from another server.
         case unusable
         /// It is from this server, whose feed a repair has restarted since, or it lies before
         /// deletions that the feed has forgotten.
@@ -34,6 +38,17 @@ package struct ScopeProgress: Sendable {
 
     /// The progress of a consumer that has received nothing.
     package init(filter: UInt64) { marker = ScopeMarker(filter: filter) }
+
+    /// Reads a checkpoint's progress. Returns nil if it names a log that is not among `held`.
+    package init?(_ checkpoint: Checkpoint, in scope: Scope, held: [LogName]) {
+        self.init(filter: 0)
+        for log in held {
+            guard let told = checkpoint.told(of: log) else { continue }
+            advance(log.author, to: told.through)
+            logs[LogTag(log.author)]?.commit = told.commit
+        }
+        guard logs.count == checkpoint.counts[scope] ?? 0 else { return nil }
+    }
 
     /// Adds an entry that the consumer has stored. Returns false if it is malformed.
     package mutating func restore(_ name: String, _ value: String) -> Bool {
@@ -100,7 +115,7 @@ package struct ScopeProgress: Sendable {
         let areStatesUnknown =
             switch cursor {
             case .valid: false
-            case .unusable: marker.flags.contains(.isInexact)
+            case .unverified, .unusable: marker.flags.contains(.isInexact)
             case .invalidated: hasStates
             }
         if areStatesUnknown || marker.filter != filter { requireReset() }

@@ -65,7 +65,7 @@ package struct KeyState: Sendable {
     /// In a register, the latest timestamp comes first. In a log, the entry that arrived here first
     /// does, because an attacker could manipulate any order by timestamp or hash. Counter cells
     /// become their sum. Fields become one object, followed by the conflicting versions of fields.
-    init(_ key: RecordKey, _ versions: [StoredVersion]) {
+    package init(_ key: RecordKey, _ versions: [StoredVersion]) {
         (self.key, stored) = (key, versions)
         etag = EntityTag.of(versions.map(\.dot))
         origin = versions.first.flatMap { WriteOrigin($0.record.extensions) }.flatMap { origin in

@@ -72,17 +72,13 @@ package struct ChangeFilter: Sendable {
             : namespaces.contains(scope.namespace)
     }
 
-    func includes(_ change: StoredChange) -> Bool {
-        includes(change.scope) && includes(change.key, in: change.scope)
-    }
-
     private func includes(_ key: RecordKey, in scope: Scope) -> Bool {
         key.utf8.starts(with: prefix) && access.mayRead(scope.namespace, key.utf8)
     }
 
     var interest: ChangeInterest { .records(namespaces: namespaces, sites: sites, prefix: prefix) }
 
-    /// The same selection for the paged feed.
+    /// The same selection for `PagedFeed`.
     var paged: FeedSubscription.Filter {
         FeedSubscription.Filter(
             scopes: { includes($0) }, keys: { includes($1, in: $0) },

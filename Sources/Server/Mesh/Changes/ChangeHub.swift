@@ -11,6 +11,8 @@ package final class ChangeHub: Sendable {
     package static let waitersMax = 4096
     /// The interval at which a consumer is woken even if nothing changes.
     package static let beatSeconds = 15
+    /// A feed that has been silent for this long sends a heartbeat when it is woken.
+    package static let heartbeat: Duration = .seconds(beatSeconds - 1)
 
     private struct Waiter {
         let continuation: AsyncStream<Void>.Continuation

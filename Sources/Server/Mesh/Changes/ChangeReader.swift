@@ -6,65 +6,40 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// One consumer's position in the change feed.
+/// Presents the change feed as records and checkpoints.
 package struct ChangeReader: Sendable {
-    package enum Step: Sendable {
-        /// The next changes. Empty if the filter excluded all of them.
-        case changes([MeshRecord])
-        /// Every change so far has been returned.
-        case caughtUp(FeedCursor)
-    }
-
-    private static let pageSize = 100
-
-    private let store: Store
-    private let filter: ChangeFilter
-    private let start: FollowerStart
-    private let epoch: [UInt8]
-    private let horizon: FeedPosition
-    private var position: FeedPosition
+    package var connection: FeedConnection
+    let bookmarks: FeedBookmarks
+    let filter: ChangeFilter
     /// The store's count of corrupt reads when this run of changes began.
-    private var corruptReads: Int?
+    var corruptReads: Int?
+    /// Whether a checkpoint follows when the feed has caught up. Every record sets this.
+    package var owesCheckpoint: Bool = true
 
-    init(_ store: Store, _ filter: ChangeFilter, from start: FollowerStart) {
-        (self.store, self.filter, self.start) = (store, filter, start)
-        (position, epoch, horizon) = (start.position, store.epoch, store.purging.horizon)
-    }
-
-    /// Passes over the changes that did not wake the consumer. It must have caught up.
-    package mutating func skipUnrelated(to subscription: ChangeSubscription) {
-        position = max(position, subscription.takeUnreadStart())
-    }
-
-    /// Reads the database.
-    package mutating func next() throws -> Step {
-        if case .token(let token) = filter.access, try !SiteTokens(store: store).isValid(token) {
-            throw MeshError(.unauthorised, "the token has expired or was revoked")
-        }
-        // In a new epoch, records may be visible that the feed never reported.
-        guard store.epoch == epoch else { throw MeshError.cursorGone }
-        let before = corruptReads ?? store.damageMet
+    /// Reads the next page from the database.
+    package mutating func next() throws -> (changes: [MeshChange], isCaughtUp: Bool) {
+        let before: Int = corruptReads ?? bookmarks.corruptReads
         corruptReads = before
-        let (changes, reached) = try store.changes(
-            after: position, limit: Self.pageSize, showsState: { filter.includes($0) })
-        if store.purging.hasOutrun(position, since: horizon) { throw MeshError.cursorGone }
-        if reached > position {
-            position = reached
-            let wanted = changes.filter {
-                filter.includes($0) && !start.covers($0) && !start.tellsLater($0)
-                    && !start.repeats($0)
-            }
-            return .changes(wanted.map { record(of: $0) })
+        let page: PagedFeed.Page
+        do { page = try connection.nextPage() } catch is PagedFeed.Interruption {
+            throw MeshError.cursorGone
         }
-        let bookmark = try store.bookmarks.make(at: position, of: filter.cacheKey, since: before) {
-            filter.includes($0)
+        let epoch: [UInt8] = connection.feed.epoch
+        var changes: [MeshChange] = page.changes.map { .record(record(of: $0, epoch: epoch)) }
+        if !changes.isEmpty { owesCheckpoint = true }
+        guard page.isCaughtUp else { return (changes, false) }
+        if owesCheckpoint {
+            let bookmark: Bookmark? = try bookmarks.make(
+                at: connection.feed.position, of: filter.cacheKey, since: before, filter.includes)
+            guard let bookmark else { return (changes, false) }
+            changes.append(.checkpoint(FeedCursor(epoch: epoch, bookmark).text))
         }
-        guard let bookmark else { return .changes([]) }
+        owesCheckpoint = false
         corruptReads = nil
-        return .caughtUp(FeedCursor(epoch: epoch, bookmark))
+        return (changes, true)
     }
 
-    private func record(of change: StoredChange) -> MeshRecord {
+    private func record(of change: StoredChange, epoch: [UInt8]) -> MeshRecord {
         guard let state = change.state, let version = change.version ?? state.versions.first else {
             return MeshRecord(removed: change, epoch: epoch)
         }

@@ -26,10 +26,8 @@ public struct ChangeService: Sendable {
             namespaces: namespaces, site: site, prefix: prefix, access: .local)
         return try await store.readers.perform {
             _ = try resolve(filter, awaitsNamespaces: follows)
-            let start = try reader(filter, since: cursor)
-            return MeshChanges(
-                readers: store.readers, reader: start,
-                subscription: follows ? try subscribe(to: filter) : nil)
+            let reader = try reader(filter, since: cursor, follows: follows)
+            return MeshChanges(readers: store.readers, reader: reader)
         }
     }
 
@@ -50,18 +48,20 @@ public struct ChangeService: Sendable {
     }
 
     /// Reads the database.
-    package func reader(_ filter: ChangeFilter, since text: String?) throws -> ChangeReader {
+    package func reader(
+        _ filter: ChangeFilter, since text: String?, follows: Bool
+    ) throws -> ChangeReader {
         let filter = try excludingFormerGroups(filter)
-        guard let text, text != "now" else {
-            let position = text == nil ? FeedPosition.beginning : store.lastPosition
-            return ChangeReader(store, filter, from: FollowerStart(at: position))
+        var start: FollowerStart? = FollowerStart(at: text == nil ? .beginning : store.lastPosition)
+        if let text, text != "now" {
+            let cursor = try FeedCursor(text)
+            start = try store.bookmarks.resume(cursor.bookmark, of: cursor.epoch, filter.includes)
         }
-        let cursor = try FeedCursor(text)
-        guard
-            let start = try store.bookmarks.resume(
-                cursor.bookmark, of: cursor.epoch, { filter.includes($0) })
-        else { throw MeshError.cursorGone }
-        return ChangeReader(store, filter, from: start)
+        guard let start else { throw MeshError.cursorGone }
+        let feed = PagedFeed(store, from: start, filter: filter.paged)
+        let connection = try connect(
+            feed, filter.access, following: follows ? filter.interest : nil)
+        return ChangeReader(connection: connection, bookmarks: store.bookmarks, filter: filter)
     }
 
     /// Opens the paged feed for the JSON of a `FeedRequest`. Reads the database.
@@ -72,7 +72,17 @@ public struct ChangeService: Sendable {
     ) throws -> (pager: FeedPager, warning: String?) {
         let request = try FeedRequestReader(request)
         let (filter, warning) = try self.filter(of: request, access: access, share: share)
-        return (try FeedPager(store, request, filter: filter, hub: hub), warning)
+        let feed = try PagedFeed(store, request.subscription, filter: filter.paged)
+        let wantsErasures: Bool = request.subscription.wantsErasures
+        // Progress also counts the keys outside a prefix, and an erasure completes without a write
+        // in its scope.
+        let interest: ChangeInterest =
+            wantsErasures
+            ? .everything : .records(namespaces: filter.namespaces, sites: filter.sites)
+        let pager = FeedPager(
+            connection: try connect(feed, access, following: request.follows ? interest : nil),
+            purging: store.purging, mesh: store.identity.root.meshID, wantsErasures: wantsErasures)
+        return (pager, warning)
     }
 
     /// Throws what `pager` would for a bad request. Reads the database.
@@ -106,9 +116,12 @@ public struct ChangeService: Sendable {
         return filter
     }
 
-    /// Call this before the first read of the feed.
-    package func subscribe(to filter: ChangeFilter) throws(MeshError) -> ChangeSubscription {
-        try hub.subscribe(to: filter.interest)
+    private func connect(
+        _ feed: PagedFeed, _ access: Access, following interest: ChangeInterest?
+    ) throws -> FeedConnection {
+        FeedConnection(
+            feed: feed, access: access, tokens: SiteTokens(store: store),
+            subscription: try interest.map(hub.subscribe))
     }
 
     /// The cursor of the latest change, valid on this node only.

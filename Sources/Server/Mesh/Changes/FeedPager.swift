@@ -8,43 +8,18 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// One consumer's connection to the paged feed.
+/// Presents the change feed as events and progress.
 package struct FeedPager: Sendable {
-    private let store: Store
-    private let access: Access
-    private let start = ContinuousClock.now
-    private var feed: PagedFeed
-    private let wantsErasures: Bool
-    /// Whether the consumer wants further changes once it has caught up.
-    package let follows: Bool
-    package let subscription: ChangeSubscription
-
-    /// Reads the database.
-    init(_ store: Store, _ request: FeedRequestReader, filter: ChangeFilter, hub: ChangeHub) throws
-    {
-        // Progress also counts the keys outside a prefix, and an erasure completes without a write
-        // in its scope.
-        subscription = try hub.subscribe(
-            to: request.subscription.wantsErasures
-                ? .everything : .records(namespaces: filter.namespaces, sites: filter.sites))
-        (self.store, self.access, follows) = (store, filter.access, request.follows)
-        wantsErasures = request.subscription.wantsErasures
-        feed = try PagedFeed(
-            store, request.subscription, filter: filter.paged)
-    }
-
-    /// Passes over the changes that did not wake the consumer. It must have caught up.
-    package mutating func skipUnrelated() { feed.skip(through: subscription.takeUnreadStart()) }
+    package var connection: FeedConnection
+    let purging: PurgeState
+    let mesh: MeshID
+    let wantsErasures: Bool
 
     /// Reads the next events from the database. After an error the pager is unusable.
     package mutating func next() throws -> (events: [FeedEvent], isCaughtUp: Bool) {
-        if case .token(let token) = access, try !SiteTokens(store: store).isValid(token) {
-            throw MeshError(.unauthorised, "the token has expired or was revoked")
-        }
         do {
-            let page = try feed.nextPage(at: .now - start)
-            let mesh: MeshID = store.identity.root.meshID
-            return (page.items.map { event(for: $0, mesh: mesh) }, page.isCaughtUp)
+            let page = try connection.nextPage()
+            return (page.items.map { event(for: $0) }, page.isCaughtUp)
         } catch PagedFeed.Interruption.outrun {
             throw MeshError(.busy, "records were purged while the feed was behind; resume the feed")
         } catch is PagedFeed.Interruption {
@@ -52,10 +27,10 @@ package struct FeedPager: Sendable {
         }
     }
 
-    private func event(for item: FeedItem, mesh: MeshID) -> FeedEvent {
+    private func event(for item: FeedItem) -> FeedEvent {
         var event = FeedEvent(item, mesh: mesh)
         if wantsErasures, case .removal(let key, .erased) = item.kind,
-            let bounds = store.purging.erasures[item.scope]?.bounds(of: key)
+            let bounds = purging.erasures[item.scope]?.bounds(of: key)
         {
             event.erased = ErasedRecords(
                 [Erasure.Target(key: key, in: item.scope, mesh: mesh)], in: item.scope,
@@ -66,13 +41,13 @@ package struct FeedPager: Sendable {
 
     /// Returns `FeedPage.expired` for the pages since the last call.
     package mutating func takeExpired() -> [String: UInt64]? {
-        let counts: [(String, UInt64)] = feed.takeExpired().map { ($0.description, $1) }
+        let counts = connection.feed.takeExpired().map { ($0.description, $1) }
         return counts.isEmpty ? nil : Dictionary(uniqueKeysWithValues: counts)
     }
 
     /// Returns what the events since the last call add to the consumer's progress.
     package mutating func takeProgress() -> FeedProgressUpdate {
-        let (cursor, scopes) = feed.takeProgress()
+        let (cursor, scopes) = connection.feed.takeProgress()
         return FeedProgressUpdate(
             cursor: cursor.text,
             scopes: Dictionary(uniqueKeysWithValues: scopes.map { ($0.description, $1) }))

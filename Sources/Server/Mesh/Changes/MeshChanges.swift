@@ -17,49 +17,33 @@ public enum MeshChange: Sendable {
 public struct MeshChanges: AsyncSequence, Sendable {
     let readers: Readers
     let reader: ChangeReader
-    let subscription: ChangeSubscription?
 
     /// Reads the feed.
     public struct AsyncIterator: AsyncIteratorProtocol {
         fileprivate let readers: Readers
         fileprivate var reader: ChangeReader
-        fileprivate let subscription: ChangeSubscription?
-        fileprivate var wakes: AsyncStream<Void>.Iterator?
-        fileprivate var buffered: ArraySlice<MeshRecord> = []
+        fileprivate var buffered: ArraySlice<MeshChange> = []
         fileprivate var isCaughtUp = false
-        fileprivate var owesCheckpoint = true
 
         /// Returns the next change or checkpoint.
         public mutating func next(
             isolation actor: isolated (any Actor)?
         ) async throws(MeshError) -> MeshChange? {
             while !Task.isCancelled {
-                if let record = buffered.popFirst() {
-                    owesCheckpoint = true
-                    return .record(record)
-                }
+                if let change = buffered.popFirst() { return change }
                 if isCaughtUp {
-                    guard let subscription, await wakes?.next(isolation: actor) != nil else {
-                        return nil
-                    }
-                    reader.skipUnrelated(to: subscription)
+                    guard await reader.connection.wait() else { return nil }
                     // The caller may try again after an error, and must then skip nothing.
                     isCaughtUp = false
                 }
-                let (advanced, step) = try await readers.perform { [reader] in
+                let (advanced, page) = try await readers.perform { [reader] in
                     var copy = reader
-                    let step = try copy.next()
-                    return (copy, step)
+                    let page = try copy.next()
+                    return (copy, page)
                 }
                 reader = advanced
-                switch step {
-                case .changes(let records): (buffered, isCaughtUp) = (records[...], false)
-                case .caughtUp(let cursor):
-                    isCaughtUp = true
-                    guard owesCheckpoint else { continue }
-                    owesCheckpoint = false
-                    return .checkpoint(cursor.text)
-                }
+                buffered = page.changes[...]
+                isCaughtUp = page.isCaughtUp
             }
             return nil
         }
@@ -67,8 +51,6 @@ public struct MeshChanges: AsyncSequence, Sendable {
 
     /// Starts reading. Call this once.
     public func makeAsyncIterator() -> AsyncIterator {
-        AsyncIterator(
-            readers: readers, reader: reader, subscription: subscription,
-            wakes: subscription?.wakes.makeAsyncIterator())
+        AsyncIterator(readers: readers, reader: reader)
     }
 }

@@ -24,43 +24,45 @@ struct ChangeResource: Sendable {
             namespaces: call.namespaces, site: call.site, prefix: request.parameter("prefix") ?? "",
             access: call.access)
         let warning: String? = try changes.resolve(filter, awaitsNamespaces: follows)
-        let (reader, notice) = try resume(request, filter, format: format)
-        let claim = try feeds.claimFeed(for: call.access)
-        let subscription = try changes.subscribe(to: filter)
-        let type = format.isNDJSON ? "application/x-ndjson" : "text/event-stream"
+        let lastID: String? = request.headers[.lastEventID].flatMap { $0.isEmpty ? nil : $0 }
+        var reader: ChangeReader
+        var notice: ByteBuffer?
+        do {
+            let cursor: String? = lastID ?? request.parameter("since")
+            reader = try changes.reader(filter, since: cursor, follows: follows)
+        } catch let error as MeshError where error.code == .cursorGone {
+            // A browser cannot read why it was refused, so it gets a notice and the whole feed.
+            guard lastID != nil, !format.isNDJSON else { throw error }
+            reader = try changes.reader(filter, since: nil, follows: follows)
+            notice = try format.gone(Problem(reporting: error))
+        }
+        return .feed(
+            format.isNDJSON ? "application/x-ndjson" : "text/event-stream", follows: follows,
+            claim: try feeds.claimFeed(for: call.access), warning: warning
+        ) { [reader, notice] writer in
+            if let notice { try await writer.write(notice) }
+            var sender = FeedSender(reader: reader, format: format, writer: writer)
+            repeat { try await sender.catchUp() } while await sender.reader.connection.wait()
+        }
+    }
+}
+
+extension Response {
+    /// Streams a change feed, and holds the client's claim until `send` ends. A write detects a
+    /// client that has gone, at the next heartbeat at the latest.
+    static func feed(
+        _ type: String, follows: Bool, claim: Claim, warning: String?,
+        send: @escaping @Sendable (ResponseWriter) async throws -> Void
+    ) -> Response {
         var response = Response(
             status: .ok, headers: [.contentType: type, .cacheControl: "no-store"],
             body: .stream { writer in
                 defer { claim.release() }
-                if let notice { try await writer.write(notice) }
-                var sender = FeedSender(reader: reader, format: format, writer: writer)
-                try await sender.catchUp(isFirst: true)
-                guard follows else { return }
-                // The next write detects a client that has gone: a heartbeat at the latest.
-                for await _ in subscription.wakes {
-                    sender.reader.skipUnrelated(to: subscription)
-                    try await sender.catchUp(isFirst: false)
-                }
+                try await send(writer)
             })
         response.isEndless = follows
         if let warning { response.addWarning(warning) }
         return response
-    }
-
-    /// A browser cannot read why a connection was refused. If its cursor is of no use, it receives
-    /// a notice and the feed from the beginning.
-    private func resume(
-        _ request: Request, _ filter: ChangeFilter, format: FeedFormat
-    ) throws -> (reader: ChangeReader, notice: ByteBuffer?) {
-        let last = request.headers[.lastEventID].flatMap { $0.isEmpty ? nil : $0 }
-        do {
-            return (try changes.reader(filter, since: last ?? request.parameter("since")), nil)
-        } catch let error as MeshError where error.code == .cursorGone {
-            guard last != nil, !format.isNDJSON else { throw error }
-            return (
-                try changes.reader(filter, since: nil), try format.gone(Problem(reporting: error))
-            )
-        }
     }
 }
 
@@ -113,39 +115,27 @@ extension Allowance {
 
 /// Sends one client its changes, checkpoints and heartbeats.
 private struct FeedSender {
-    /// Just under the interval at which an idle feed is woken.
-    private static let heartbeat = Duration.seconds(ChangeHub.beatSeconds - 1)
-
     var reader: ChangeReader
     let format: FeedFormat
     let writer: ResponseWriter
     var lastSent = ContinuousClock.now
 
-    private var isHeartbeatDue: Bool { ContinuousClock.now - lastSent > Self.heartbeat }
+    private var isHeartbeatDue: Bool { ContinuousClock.now - lastSent > ChangeHub.heartbeat }
 
     /// Sends all changes so far, then a checkpoint if there were any or a heartbeat is due.
-    mutating func catchUp(isFirst: Bool) async throws {
-        var owesCheckpoint = isFirst || isHeartbeatDue
+    mutating func catchUp() async throws {
+        if isHeartbeatDue { reader.owesCheckpoint = true }
         while true {
-            switch try reader.next() {
-            case .changes(let records) where !records.isEmpty:
-                try await send(format.changes(records))
-                owesCheckpoint = true
-            case .changes where isHeartbeatDue: try await send(format.heartbeat)
-            case .changes:
-                // The filter excludes a long run of changes. Let other tasks use this thread.
-                try Task.checkCancellation()
-                await Task.yield()
-            case .caughtUp(let cursor):
-                if owesCheckpoint { try await send(format.checkpoint(cursor.text)) }
-                return
+            let (changes, isCaughtUp) = try reader.next()
+            if !changes.isEmpty || (!isCaughtUp && isHeartbeatDue) {
+                try await writer.write(format.encode(changes))
+                lastSent = .now
             }
+            if isCaughtUp { return }
+            // The filter may exclude a long run of changes. Let other tasks use this thread.
+            try Task.checkCancellation()
+            await Task.yield()
         }
-    }
-
-    private mutating func send(_ buffer: ByteBuffer) async throws {
-        try await writer.write(buffer)
-        lastSent = .now
     }
 }
 
@@ -155,33 +145,35 @@ private struct FeedFormat: Sendable {
     let isLegacy: Bool
     let hasValues: Bool
 
-    var heartbeat: ByteBuffer { ByteBuffer(string: isNDJSON ? "\n" : ":\n\n") }
+    private var heartbeat: String { isNDJSON ? "\n" : ":\n\n" }
 
-    func changes(_ records: [MeshRecord]) -> ByteBuffer {
-        var buffer = ByteBuffer()
-        for record in records {
-            var view = RecordView(record, hasValue: hasValues)
-            (view.id, view.merge, view.origin) = (record.eventID, record.merge, record.origin)
-            view.life = record.dot.map { String($0.author.life.value) }
-            view.removal = record.removal
-            view.cause = record.cause.map {
-                "\($0.author.node)/\($0.author.life.value)/\($0.sequence)"
+    /// Returns a heartbeat if there are no changes.
+    func encode(_ changes: [MeshChange]) -> ByteBuffer {
+        var buffer = changes.isEmpty ? ByteBuffer(string: heartbeat) : ByteBuffer()
+        for change in changes {
+            switch change {
+            case .record(let record): append(record, to: &buffer)
+            // Old clients decode every line as a record.
+            case .checkpoint where isLegacy: buffer.writeString(heartbeat)
+            case .checkpoint(let cursor):
+                // Only checkpoints have an event ID, so a browser resumes from the last one.
+                if !isNDJSON { buffer.writeString("id: \(cursor)\n") }
+                append("checkpoint", Array(#"{"checkpoint":"\#(cursor)"}"#.utf8), to: &buffer)
             }
-            var json = JSONWriter()
-            view.write(to: &json)
-            if isLegacy, !isNDJSON { buffer.writeString("id: \(record.cursor)\n") }
-            append("change", json.bytes, to: &buffer)
         }
         return buffer
     }
 
-    /// Only checkpoints have an event ID, so a browser that reconnects resumes from the last one.
-    func checkpoint(_ cursor: String) -> ByteBuffer {
-        // Old clients decode every line as a record.
-        if isLegacy { return heartbeat }
-        var buffer = ByteBuffer(string: isNDJSON ? "" : "id: \(cursor)\n")
-        append("checkpoint", Array(#"{"checkpoint":"\#(cursor)"}"#.utf8), to: &buffer)
-        return buffer
+    private func append(_ record: MeshRecord, to buffer: inout ByteBuffer) {
+        var view = RecordView(record, hasValue: hasValues)
+        (view.id, view.merge, view.origin) = (record.eventID, record.merge, record.origin)
+        view.life = record.dot.map { String($0.author.life.value) }
+        view.removal = record.removal
+        view.cause = record.cause.map { "\($0.author.node)/\($0.author.life.value)/\($0.sequence)" }
+        var json = JSONWriter()
+        view.write(to: &json)
+        if isLegacy, !isNDJSON { buffer.writeString("id: \(record.cursor)\n") }
+        append("change", json.bytes, to: &buffer)
     }
 
     /// Clears a browser's event ID and tells it that the feed starts again.

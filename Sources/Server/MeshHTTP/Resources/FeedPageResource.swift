@@ -15,22 +15,13 @@ struct FeedPageResource: Sendable {
         let claim = try feeds.claimFeed(for: call.access)
         let (pager, warning) = try changes.pager(
             for: call.request.body, access: call.access, share: call.share)
-        var response = Response(
-            status: .ok,
-            headers: [.contentType: "application/x-ndjson", .cacheControl: "no-store"],
-            body: .stream { writer in
-                defer { claim.release() }
-                var sender = PageSender(pager: pager, writer: writer)
-                try await sender.catchUp()
-                guard pager.follows else { return }
-                for await _ in pager.subscription.wakes {
-                    sender.pager.skipUnrelated()
-                    try await sender.catchUp()
-                }
-            })
-        response.isEndless = pager.follows
-        if let warning { response.addWarning(warning) }
-        return response
+        return .feed(
+            "application/x-ndjson", follows: pager.connection.follows, claim: claim,
+            warning: warning
+        ) { writer in
+            var sender = PageSender(pager: pager, writer: writer)
+            repeat { try await sender.catchUp() } while await sender.pager.connection.wait()
+        }
     }
 
     func backlog(_ call: Call) throws -> Response {
@@ -69,8 +60,6 @@ extension FeedPageResource {
 
 /// Sends one client its pages.
 private struct PageSender {
-    /// Just under the interval at which an idle feed is woken.
-    private static let heartbeat = Duration.seconds(ChangeHub.beatSeconds - 1)
     /// The least time between two reads of a feed that has caught up. The writes in between share
     /// a page, which bounds the cost of a consumer.
     private static let interval = Duration.milliseconds(30)
@@ -86,7 +75,7 @@ private struct PageSender {
         while true {
             let (events, isCaughtUp) = try pager.next()
             // Progress alone can wait, so a client that stores it in the mesh causes no cycle.
-            let isQuiet = lastCaughtUp.map { .now - $0 < Self.heartbeat } ?? false
+            let isQuiet = lastCaughtUp.map { .now - $0 < ChangeHub.heartbeat } ?? false
             if !events.isEmpty || !isCaughtUp || !isQuiet {
                 var json = JSONWriter()
                 var page = FeedPage(

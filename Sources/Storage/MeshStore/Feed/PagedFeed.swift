@@ -6,7 +6,10 @@ package import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// Reads the paged feed for one connection. `ScopeFollower` decides what becomes of each record.
+/// Reads the change feed for one connection, one snapshot per page.
+///
+/// A consumer that stores progress has a `ScopeFollower` for each scope, which may scan, wait or
+/// reset. One that stores only a cursor has none, and receives the changes in feed order.
 ///
 /// A page costs what it contains, however many scopes the consumer follows. After an error the
 /// value is unusable, and the consumer resumes from its stored progress.
@@ -27,8 +30,10 @@ package struct PagedFeed: Sendable {
         private static let workMax = 4000
 
         fileprivate let itemsMax: Int
-        /// In order.
+        /// The events for a consumer that stores progress, in order.
         package private(set) var items: [FeedItem] = []
+        /// The changes for a consumer that stores only a cursor, in order.
+        package private(set) var changes: [StoredChange] = []
         /// Whether the snapshot had no further event.
         package fileprivate(set) var isCaughtUp = false
         private var byteCount = 0
@@ -39,7 +44,7 @@ package struct PagedFeed: Sendable {
         fileprivate init(itemsMax: Int) { self.itemsMax = itemsMax }
 
         fileprivate var isFull: Bool {
-            items.count >= itemsMax || byteCount >= StoreLimits.pageBytes
+            items.count + changes.count >= itemsMax || byteCount >= StoreLimits.pageBytes
                 || work >= Self.workMax
         }
 
@@ -49,17 +54,26 @@ package struct PagedFeed: Sendable {
             items.append(item)
             byteCount += item.byteCount
         }
+
+        fileprivate mutating func add(_ change: StoredChange?) {
+            work += 1
+            guard let change else { return }
+            changes.append(change)
+            for version in change.state?.versions ?? [] { byteCount += version.record.body.count }
+        }
     }
 
     private static let rowsPerRead = 100
 
     private let store: Store
     private let filter: FeedSubscription.Filter
-    private let epoch: [UInt8]
+    package let epoch: [UInt8]
     private let horizon: FeedPosition
-    private var startsNow: Bool
+    /// This is set if the consumer stores only a cursor.
+    private let start: FollowerStart?
+    private var startsNow: Bool = false
     private let pageSize: Int
-    private var position: FeedPosition
+    package private(set) var position: FeedPosition
     private var followers: [Scope: ScopeFollower] = [:]
     /// Scopes that the connection has not looked at yet, the next one last.
     private var unplanned: [Scope] = []
@@ -68,31 +82,47 @@ package struct PagedFeed: Sendable {
     private var waiting: Set<Scope> = []
     private var unsettled: Set<Scope> = []
     private var changed: Set<Scope> = []
-    private let wantsErasures: Bool
-    private let wantsErasedKeys: Bool
+    private var wantsErasures: Bool = false
+    private var wantsErasedKeys: Bool = false
     /// Past erasures precede a first snapshot, while the consumer has little to search.
-    private var startsWithErasures: Bool
+    private var startsWithErasures: Bool = false
     private var expired: [Scope: UInt64] = [:]
     private var erasuresVersion: Int = 0
     /// The scopes that may have erasures which the consumer has not received.
     private var erased: Set<Scope> = []
 
-    /// Reads the database.
+    /// Opens the feed for a consumer that stores only a cursor.
+    package init(_ store: Store, from start: FollowerStart, filter: FeedSubscription.Filter) {
+        self.store = store
+        self.start = start
+        self.filter = filter
+        epoch = store.epoch
+        horizon = store.purging.horizon
+        position = start.position
+        pageSize = Self.rowsPerRead
+    }
+
+    /// Opens the feed for a consumer that stores progress. Reads the database.
     package init(
         _ store: Store, _ subscription: FeedSubscription, filter: FeedSubscription.Filter,
         pageSize: Int = 500
     ) throws {
         (self.pageSize, horizon) = (pageSize, store.purging.horizon)
         (self.store, self.filter, epoch) = (store, filter, store.epoch)
+        start = nil
         wantsErasures = subscription.wantsErasures
         wantsErasedKeys = subscription.wantsErasedKeys
         startsWithErasures =
             subscription.wantsErasures && subscription.scopes.isEmpty && subscription.cursor == nil
             && !subscription.startsNow
-        let worth = try subscription.cursor.map { try Self.worth(of: $0, at: store) } ?? .unusable
-        position =
-            subscription.cursor.flatMap { worth == .valid ? $0.position : nil }
-            ?? store.lastPosition
+        var worth: ScopeProgress.Cursor = .unusable
+        position = store.lastPosition
+        if let cursor = subscription.cursor {
+            worth = try store.bookmarks.validity(
+                of: cursor.position, in: cursor.epoch,
+                isOwn: cursor.server == ProgressText.abbreviation(of: store.author.node.array))
+            if worth == .valid { position = cursor.position }
+        }
         let held = try store.scopes().filter(filter.includesScope)
         startsNow = subscription.startsNow && subscription.cursor == nil && !held.isEmpty
         for scope in Set(held).union(subscription.scopes.keys).sorted(by: >) {
@@ -115,16 +145,6 @@ package struct PagedFeed: Sendable {
         }
     }
 
-    private static func worth(of cursor: PagedCursor, at store: Store) throws
-        -> ScopeProgress.Cursor
-    {
-        if store.purging.hasOutrun(cursor.position) { return .invalidated }
-        if try store.resume(cursor.position, of: cursor.epoch) != nil { return .valid }
-        let isOwn = cursor.server == ProgressText.abbreviation(of: store.author.node.array)
-        return try isOwn && store.resume(.beginning, of: cursor.epoch) == nil
-            ? .invalidated : .unusable
-    }
-
     /// Passes over entries that are neither in the consumer's scopes nor revocations.
     package mutating func skip(through end: FeedPosition) { position = max(position, end) }
 
@@ -132,7 +152,7 @@ package struct PagedFeed: Sendable {
     ///
     /// - Parameter now: The time on a monotonic clock.
     package mutating func nextPage(at now: Duration) throws -> Page {
-        let start = position
+        let previous: FeedPosition = position
         let page = try store.read { snapshot in
             var page = Page(itemsMax: pageSize)
             try fill(&page, from: snapshot, at: now)
@@ -141,10 +161,11 @@ package struct PagedFeed: Sendable {
                     log, at: snapshot.head(of: log), commit: snapshot.commitID)
             }
             for scope in changed { try countExpired(in: scope, from: snapshot) }
-            return snapshot.damage.isEmpty ? page : nil
+            // A cursor may pass a corrupt row, because the repaired record gets a new position.
+            return snapshot.damage.isEmpty || start != nil ? page : nil
         }
         guard store.epoch == epoch else { throw Interruption.newEpoch }
-        if store.purging.hasOutrun(start, since: horizon) { throw Interruption.outrun }
+        if store.purging.hasOutrun(previous, since: horizon) { throw Interruption.outrun }
         guard let page else { throw Interruption.corruptRow }
         return page
     }
@@ -248,6 +269,8 @@ package struct PagedFeed: Sendable {
         into page: inout Page, from snapshot: any RecordSnapshot, at now: Duration
     ) throws -> Bool {
         let entries = try snapshot.feed(after: position, limit: Self.rowsPerRead)
+        // A write of many fields has an entry for each, and all need the same versions.
+        var loaded: [KeyName: [StoredVersion]] = [:]
         for entry in entries {
             if page.isFull { break }
             let (scope, key, version) = entry.parts
@@ -256,7 +279,7 @@ package struct PagedFeed: Sendable {
                 unplanned = followers.keys.filter(filter.includesScope).sorted(by: >)
             }
             if filter.includesScope(scope) {
-                if followers[scope] == nil {
+                if start == nil, followers[scope] == nil {
                     followers[scope] = ScopeFollower(
                         newScope: scope, filter: filter.fingerprint(scope))
                 }
@@ -266,32 +289,43 @@ package struct PagedFeed: Sendable {
                     try plan(scope, into: &page, from: snapshot, at: now)
                     if scanning != nil { break }
                 }
-                let versions = try versions(of: key, in: scope, from: snapshot)
-                if let version {
-                    page.add(followers[scope]?.take(version, of: versions, at: now))
-                    page.moved.insert(LogName(scope: scope, author: version.dot.author))
+                let name = KeyName(scope: scope, key: key)
+                let versions = try loaded[name] ?? versions(of: key, in: scope, from: snapshot)
+                loaded[name] = versions
+                let cause: Removal? =
+                    version == nil && versions?.isEmpty == true
+                    ? try store.purging.removal(of: name, in: snapshot, root: store.identity.root)
+                    : nil
+                if let start {
+                    page.add(versions.flatMap { start.change(for: entry, among: $0, cause) })
                 } else {
-                    let name = KeyName(scope: scope, key: key)
-                    let cause =
-                        versions?.isEmpty == true
-                        ? try store.purging.removal(
-                            of: name, in: snapshot, root: store.identity.root) : nil
-                    if cause != .expired {
-                        page.add(followers[scope]?.takeRemoval(of: key, leaving: versions))
-                    }
-                    // A bare key also selects later entries, which a restored server may lack.
-                    let sendsKey = wantsErasedKeys && followers[scope]?.progress.isAhead == false
-                    if cause != .erased || !wantsErasures || sendsKey {
-                        page.add(cause.map { FeedItem(removalOf: name, $0, at: entry.position) })
-                    }
+                    deliver(entry, among: versions, cause, into: &page, at: now)
                 }
-                touch(scope)
             } else {
                 page.work += 1
             }
             position = entry.position
         }
         return !entries.isEmpty
+    }
+
+    private mutating func deliver(
+        _ entry: FeedEntry, among versions: [StoredVersion]?, _ cause: Removal?,
+        into page: inout Page, at now: Duration
+    ) {
+        let (scope, key, version) = entry.parts
+        touch(scope)
+        if let version {
+            page.moved.insert(LogName(scope: scope, author: version.dot.author))
+            return page.add(followers[scope]?.take(version, of: versions, at: now))
+        }
+        if cause != .expired { page.add(followers[scope]?.takeRemoval(of: key, leaving: versions)) }
+        // A bare key also selects later entries, which a restored server may lack.
+        let sendsKey = wantsErasedKeys && followers[scope]?.progress.isAhead == false
+        if cause != .erased || !wantsErasures || sendsKey {
+            let name = KeyName(scope: scope, key: key)
+            page.add(cause.map { FeedItem(removalOf: name, $0, at: entry.position) })
+        }
     }
 
     private mutating func settle(into page: inout Page, from snapshot: any RecordSnapshot) throws {
@@ -363,7 +397,7 @@ extension FeedEntry {
 }
 
 extension RecordSnapshot {
-    fileprivate func commitID(of log: LogName, holding sequence: UInt64) throws -> Digest? {
+    func commitID(of log: LogName, holding sequence: UInt64) throws -> Digest? {
         try commit(of: log, holding: sequence)?.header.id(in: mesh)
     }
 }

@@ -2,7 +2,7 @@
 
 package import MeshCore
 internal import MeshCrypto
-package import MeshReplication
+internal import MeshReplication
 package import MeshRules
 internal import MeshTrust
 internal import Synchronization
@@ -45,58 +45,56 @@ struct Bookmarks {
     }
 }
 
-/// Where a follower goes on.
+/// Where a consumer that stores only a cursor resumes, and which later changes it already has.
 package struct FollowerStart: Sendable {
-    /// After this position comes everything that it was not told.
-    package let position: FeedPosition
-    /// What it was told by another server, which may come once more up to a position of the feed.
-    private let known: (checkpoint: Checkpoint, through: FeedPosition, settled: FeedPosition)?
+    /// Servers with the same frontiers can show different values until anti-entropy has run. So
+    /// values that changed within its longest interval are sent again after a failover.
+    fileprivate static let overlap: Duration = .seconds(20)
 
-    /// Goes on with what comes after a position.
-    ///
-    /// - Parameter known: what another server told, up to which position that counts for entries of
-    ///   logs, and up to which for values that others replace.
-    package init(
-        at position: FeedPosition,
-        knowing known: (Checkpoint, through: FeedPosition, settled: FeedPosition)? = nil
-    ) {
-        self.position = position
-        self.known = known
+    let position: FeedPosition
+    /// The checkpoint from another server, and the end of this feed when the consumer brought it.
+    fileprivate var failover: (checkpoint: Checkpoint, end: FeedPosition)?
+
+    /// Starts with the changes after a position.
+    package init(at position: FeedPosition) { self.position = position }
+
+    /// Returns nil if the consumer needs no event for an entry.
+    func change(
+        for entry: FeedEntry, among versions: [StoredVersion], _ removal: Removal?
+    ) -> StoredChange? {
+        let (scope, key, version) = entry.parts
+        if let version {
+            guard !isDelivered(version, in: scope),
+                ScopeFollower.needsEvent(
+                    version, among: versions,
+                    wasSent: { $0.position < version.position || isDelivered($0, in: scope) },
+                    willFollow: { $0.position > version.position && !isDelivered($0, in: scope) })
+            else { return nil }
+        }
+        return StoredChange(
+            scope: scope, key: key, version: version, position: entry.position,
+            state: versions.isEmpty ? nil : KeyState(key, versions), removal: removal)
     }
 
-    /// Whether the follower was told of a change already.
-    ///
-    /// A part of an object or a counter is told again: with others it makes what is shown.
-    package func covers(_ change: StoredChange) -> Bool {
-        guard let known, let version = change.version else { return false }
-        let isSettled =
+    private func isDelivered(_ version: StoredVersion, in scope: Scope) -> Bool {
+        guard let (checkpoint, end) = failover else { return false }
+        let isSettled: Bool =
             switch version.merge {
-            case .log: change.position <= known.through
-            case .register: change.position <= known.settled
+            case .log: version.position <= end
+            case .register: version.position <= end.earlier(by: Self.overlap)
+            // The value also depends on the key's other versions.
             case .counter, .fields: false
             }
-        return isSettled && known.checkpoint.covers(version.dot, in: change.scope)
-    }
-
-    /// Whether a change is a further attempt of a log entry that has an idempotency key.
-    package func repeats(_ change: StoredChange) -> Bool {
-        guard let version = change.version, version.merge == .log else { return false }
-        return change.state.map { $0.shown(for: version).dot != version.dot } ?? false
-    }
-
-    /// Whether a change is told with a later one of its key: a write of many fields is told once,
-    /// as the object then is. Not where the later one may be covered.
-    package func tellsLater(_ change: StoredChange) -> Bool {
-        guard let state = change.state, let version = change.version,
-            known.map({ change.position > $0.through }) ?? true
-        else { return false }
-        return state.told(for: version).position > change.position
+        return isSettled && checkpoint.covers(version.dot, in: scope)
     }
 }
 
 /// Creates and resumes change feed bookmarks, including those of other servers of the site.
 package struct FeedBookmarks: Sendable {
     let store: Store
+
+    /// The count that `make` takes as `since`.
+    package var corruptReads: Int { store.damageMet }
 
     /// Where a follower stands that has come to a position of the feed; nil where there is more to
     /// tell.
@@ -176,48 +174,41 @@ package struct FeedBookmarks: Sendable {
         return checkpoint.summing(ended, salt: UInt64(littleEndianBytes: store.random(8)))
     }
 
-    /// Where a follower of some scopes goes on that has come to a bookmark; nil where it has to
-    /// list anew.
-    ///
-    /// A position that has come no further than what is left of its epoch says it all. One of a
-    /// neighbour is of no use here, and the follower goes on from what it was told of each log. So
-    /// does one whose row was trimmed, unless a repair has restarted the feed.
+    /// Checks a cursor of either feed. `isOwn` says whether this server issued it.
+    func validity(
+        of position: FeedPosition, in epoch: [UInt8], isOwn: Bool
+    ) throws -> ScopeProgress.Cursor {
+        if store.purging.hasOutrun(position) { return .invalidated }
+        if try store.resume(position, of: epoch) != nil { return .valid }
+        guard isOwn else { return .unusable }
+        return try store.resume(.beginning, of: epoch) == nil ? .invalidated : .unverified
+    }
+
+    /// Finds where a consumer of some scopes resumes. Returns nil if it has to list them again.
     package func resume(
         _ bookmark: Bookmark, of epoch: [UInt8], _ scopes: (Scope) -> Bool
     ) throws -> FollowerStart? {
-        let start = try start(at: bookmark, of: epoch, scopes)
-        // The follower lists again, and a cached page must not give it the same expired bookmark.
-        if start == nil, epoch == store.epoch { store.caches.lists.removeAll() }
-        return start
-    }
-
-    private func start(
-        at bookmark: Bookmark, of epoch: [UInt8], _ scopes: (Scope) -> Bool
-    ) throws -> FollowerStart? {
-        if store.purging.hasOutrun(bookmark.position) { return nil }
-        if let position = try store.resume(bookmark.position, of: epoch) {
-            return FollowerStart(at: position)
+        // A malformed checkpoint counts as none, because the position may suffice.
+        let checkpoint: Checkpoint? = bookmark.checkpoint.flatMap { try? Checkpoint(decoding: $0) }
+        let isOwn: Bool = checkpoint?.isBy(store.identity.certificate.node) ?? false
+        let validity = try validity(of: bookmark.position, in: epoch, isOwn: isOwn)
+        if validity == .valid { return FollowerStart(at: bookmark.position) }
+        if validity != .invalidated, let checkpoint,
+            let start = try resume(checkpoint, from: isOwn ? bookmark.position : nil, scopes)
+        {
+            return start
         }
-        guard let checkpoint = bookmark.checkpoint.flatMap({ try? Checkpoint(decoding: $0) })
-        else { return nil }
-        let isOwn = checkpoint.isBy(store.identity.certificate.node)
-        if try isOwn && store.resume(.beginning, of: epoch) == nil { return nil }
-        return try resume(checkpoint, from: isOwn ? bookmark.position : nil, scopes)
+        // The consumer lists again, and a cached page must not give it the same expired bookmark.
+        if epoch == store.epoch { store.caches.lists.removeAll() }
+        return nil
     }
 
-    /// The longest pause between two comparisons.
-    private static let lately = Duration.seconds(20)
-
-    /// - Parameter own: The follower's position, if this server issued the checkpoint.
-    /// - Returns: nil where not all that the follower was told is here, or very much is new to it.
+    /// - Parameter own: The consumer's position, if this server issued the checkpoint.
+    /// - Returns: Nil if this server lacks what the consumer has, or if listing is cheaper.
     private func resume(
         _ checkpoint: Checkpoint, from own: FeedPosition?, _ scopes: (Scope) -> Bool
     ) throws -> FollowerStart? {
-        // Of what comes after this the follower is told, whether it knows it or not.
-        let end = store.lastPosition
-        // Two servers that hold the same places may show different values of a key until they were
-        // compared: those that changed here lately are told in any case. Entries of logs stay.
-        let settled = end.earlier(by: Self.lately)
+        let end: FeedPosition = store.lastPosition
         return try store.read { snapshot in
             var logs: [Scope: [(log: LogName, head: LogHead)]] = [:]
             var ends: [LogName: Checkpoint.Told] = [:]
@@ -229,46 +220,30 @@ package struct FeedBookmarks: Sendable {
                 }
             }
             guard let checkpoint = checkpoint.naming(by: ends, in: scopes) else { return nil }
-            var start = own ?? settled
-            let told = checkpoint.counts.filter { scopes($0.key) }
-            for scope in Set(logs.keys).union(told.keys) {
+            var position: FeedPosition = own ?? end.earlier(by: FollowerStart.overlap)
+            for scope in Set(logs.keys).union(checkpoint.counts.keys.filter(scopes)) {
                 let heads = logs[scope] ?? []
-                var known = 0
-                for (log, head) in heads where head.frontier > 0 {
-                    guard
-                        let place = try place(in: log, head, told: checkpoint, snapshot),
-                        let first = try news(of: log, after: place, isBounded: own == nil, snapshot)
-                    else { return nil }
-                    if place > 0 { known += 1 }
-                    start = min(start, first)
+                guard var progress = ScopeProgress(checkpoint, in: scope, held: heads.map(\.log))
+                else { return nil }
+                var isVerified: Bool = true
+                let isSameHistory = try progress.compare(with: heads, sealed: [:]) { log, last in
+                    if let id = try snapshot.commitID(of: log, holding: last) { return id }
+                    isVerified = false
+                    return nil
                 }
-                // A log that is not here at all may be lost, or cut off with its author.
-                guard known == told[scope] ?? 0 else { return nil }
+                guard isSameHistory, isVerified, !progress.isAhead else { return nil }
+                for (log, _) in heads {
+                    let limit: Int = StoreLimits.changesResumed
+                    let unread = try snapshot.firstTold(
+                        of: log, after: progress.frontier(of: log.author), limit: limit)
+                    guard unread.count < limit || own != nil else { return nil }
+                    position = min(position, unread.position?.previous ?? .end)
+                }
             }
-            if own != nil { return FollowerStart(at: start) }
-            return FollowerStart(at: start, knowing: (checkpoint, through: end, settled))
+            var start = FollowerStart(at: position)
+            if own == nil { start.failover = (checkpoint, end) }
+            return start
         }
-    }
-
-    private func place(
-        in log: LogName, _ head: LogHead, told: Checkpoint, _ snapshot: any RecordSnapshot
-    ) throws -> UInt64? {
-        try told.told(of: log, here: head) { place in
-            if place == head.frontier { return head.id }
-            return try snapshot.commit(of: log, holding: place)?.header.id(
-                in: store.identity.root.meshID)
-        }
-    }
-
-    /// After which position the feed tells what lives in a log past a place; nil where that is more
-    /// than a follower is to be told in this way.
-    private func news(
-        of log: LogName, after place: UInt64, isBounded: Bool, _ snapshot: any RecordSnapshot
-    ) throws -> FeedPosition? {
-        let limit = StoreLimits.changesResumed
-        let found = try snapshot.firstTold(of: log, after: place, limit: limit)
-        guard found.count < limit || !isBounded else { return nil }
-        return found.position?.previous ?? .end
     }
 
     /// The logs of a scope; nil where there are more than a follower can carry.

@@ -13,8 +13,7 @@ struct RoamingConsumer {
     private var connection: (node: Int, process: Int, epoch: [UInt8])?
     private var bookmark: Bookmark?
     private var bookmarkEpoch: [UInt8] = []
-    private var start = FollowerStart(at: .beginning)
-    private var position: FeedPosition = .beginning
+    private var feed: PagedFeed?
 
     init(site: String) { name = "the roaming consumer of \(site)" }
 
@@ -31,8 +30,8 @@ struct RoamingConsumer {
         from node: SimulatedNode, store: Store, moves: Bool, apps: Apps, history: History
     ) throws -> Bool {
         // A server that has moved to this site holds more scopes than its neighbours.
-        let scopes: (Scope) -> Bool = {
-            !$0.isOfMesh && node.identity.certificate.allows(.read, $0)
+        let scopes: @Sendable (Scope) -> Bool = { [certificate = node.identity.certificate] in
+            !$0.isOfMesh && certificate.allows(.read, $0)
         }
         let (previous, damage) = (connection?.node, store.damageMet)
         var hasResumed: Bool = false
@@ -49,19 +48,23 @@ struct RoamingConsumer {
             }
         }
         var next: Bookmark?
-        while next == nil {
-            let (changes, reached) = try store.changes(
-                after: position, limit: 500, showsState: scopes)
-            for change in changes
-            where scopes(change.scope) && !start.covers(change) && !start.tellsLater(change) {
+        while next == nil, var open = feed {
+            let page: PagedFeed.Page
+            do { page = try open.nextPage(at: .zero) } catch is PagedFeed.Interruption {
+                connection = nil
+                bookmark = nil
+                return try read(from: node, store: store, moves: true, apps: apps, history: history)
+            }
+            feed = open
+            for change in page.changes {
                 for (cell, values) in apps.shown(change.state, of: change.key, in: change.scope) {
                     history.oracle.tell(name, cell, shows: values)
                 }
             }
-            if reached == position {
-                next = try store.bookmarks.make(at: reached, of: "apps", since: damage, scopes)
+            if page.isCaughtUp {
+                next = try store.bookmarks.make(
+                    at: open.position, of: "apps", since: damage, scopes)
             }
-            position = reached
         }
         (bookmark, bookmarkEpoch) = (next, store.epoch)
         return hasResumed && previous != node.index
@@ -69,14 +72,14 @@ struct RoamingConsumer {
 
     /// Returns whether the server accepted the bookmark.
     private mutating func connect(
-        to node: SimulatedNode, store: Store, scopes: (Scope) -> Bool
+        to node: SimulatedNode, store: Store, scopes: @escaping @Sendable (Scope) -> Bool
     ) throws -> Bool {
         connection = (node.index, node.process, store.epoch)
         let resumed = try bookmark.flatMap {
             try store.bookmarks.resume($0, of: bookmarkEpoch, scopes)
         }
-        start = resumed ?? FollowerStart(at: store.lastPosition)
-        position = start.position
+        let start = resumed ?? FollowerStart(at: store.lastPosition)
+        feed = PagedFeed(store, from: start, filter: FeedSubscription.Filter(scopes: scopes))
         return resumed != nil
     }
 }

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshStore
+
+/// One consumer's open change feed: it checks the token before each page, and waits for changes.
+package struct FeedConnection: Sendable {
+    var feed: PagedFeed
+    let access: Access
+    let tokens: SiteTokens
+    /// This is nil if the feed ends once it has caught up.
+    let subscription: ChangeSubscription?
+    private let opened: ContinuousClock.Instant = .now
+
+    package var follows: Bool { subscription != nil }
+
+    /// Reads the database.
+    mutating func nextPage() throws -> PagedFeed.Page {
+        if case .token(let token) = access, try !tokens.isValid(token) {
+            throw MeshError(.unauthorised, "the token has expired or was revoked")
+        }
+        return try feed.nextPage(at: .now - opened)
+    }
+
+    /// Waits for a change or a heartbeat. Call this only after a page that has caught up.
+    ///
+    /// - Returns: False if the feed has ended, the task is cancelled or the node stops.
+    package mutating func wait() async -> Bool {
+        var wakes = subscription?.wakes.makeAsyncIterator()
+        guard let subscription, await wakes?.next() != nil else { return false }
+        feed.skip(through: subscription.takeUnreadStart())
+        return true
+    }
+}
