@@ -3,6 +3,7 @@
 
 from harness import eventually
 
+from ..Process.test_feed import check_expiry_after_an_absence
 from .suite import StoreTest, put
 
 
@@ -26,6 +27,10 @@ class Purging(StoreTest):
         self.assertGreater(len(self.keys("record", "photos@all")), 8)
         hq.ctl("erase", "photos", "a", "--yes", f"--keys={self.mesh.keys}")
         eventually(lambda: not self.keys("record", "photos@all"), "the erasure")
+
+    def test_a_returning_consumer_receives_expiry_events(self):
+        _, hq = self.serve()
+        check_expiry_after_an_absence(self, self.mesh, hq)
 
     def test_retention_and_erasure(self):
         centre, hq = self.serve()

@@ -58,6 +58,25 @@ def put_all(server, namespace, keys, value=1, site=None):
         assert response.status == 204, response.body
 
 
+def check_expiry_after_an_absence(case, mesh, server):
+    """Both feeds resume at a central server that has purged the last entry that they sent."""
+    mesh.namespace(server, "visits", "log")
+    put_all(server, "visits", "a")
+    put_all(server, "visits", "b")
+    consumer = Consumer(namespaces=["visits"])
+    case.assertEqual(len(consumer.read(server)), 2)
+    checkpoint = lines(server, "namespace=visits")[-1]["checkpoint"]
+    put_all(server, "visits", "c")
+    server.ctl("namespace", "set", "visits", "--retain=1s", f"--keys={mesh.keys}")
+    eventually(lambda: server.http("GET", RECORDS + "visits").json()["records"] == [], "the expiry")
+    with case.subTest("POST"):
+        case.assertEqual(summary(consumer.read(server)), [("expiry", key, None) for key in "abc"])
+        case.assertEqual(consumer.read(server), [])
+    with case.subTest("GET"):
+        removed = lines(server, f"namespace=visits&since={checkpoint}")[:-1]
+        case.assertEqual([(line["key"], line["removal"]) for line in removed], [(key, "expired") for key in "abc"])
+
+
 class OneServerTests(unittest.TestCase):
     @classmethod
     def setUpClass(cls):

@@ -12,7 +12,7 @@ from contextlib import closing
 import pytest
 from harness import Mesh, Sandbox, Server, eventually, old_programs
 
-from .test_feed import Consumer, lines, put_all
+from .test_feed import Consumer, check_expiry_after_an_absence, lines, put_all
 
 
 def keys(server, namespace, site="s1"):
@@ -96,6 +96,9 @@ class Expiry(Site):
         eventually(lambda: any(e.get("key") == "a" for e in archive.read(self.centre)), "the order at the centre")
         self.wait_for_rows("orders", [], self.centre, self.shop)
         self.wait_for_equal_digests(self.shop, self.centre)
+
+    def test_a_returning_consumer_receives_expiry_events(self):
+        check_expiry_after_an_absence(self, self.mesh, self.centre)
 
     def test_a_policy_change_keeps_the_retention_and_bad_periods_are_refused(self):
         self.create("orders", "log", "--retain=400d")

@@ -122,6 +122,8 @@ package struct PagedFeed: Sendable {
                 of: cursor.position, in: cursor.epoch,
                 isOwn: cursor.server == ProgressText.abbreviation(of: store.author.node.array))
             if worth == .valid { position = cursor.position }
+            // Scanning the logs finds the unread records, but only the feed has the removals.
+            if worth == .unverified { position = min(position, cursor.position) }
         }
         let held = try store.scopes().filter(filter.includesScope)
         startsNow = subscription.startsNow && subscription.cursor == nil && !held.isEmpty

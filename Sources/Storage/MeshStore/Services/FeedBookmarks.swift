@@ -228,7 +228,13 @@ package struct FeedBookmarks: Sendable {
                 var isVerified: Bool = true
                 let isSameHistory = try progress.compare(with: heads, sealed: [:]) { log, last in
                     if let id = try snapshot.commitID(of: log, holding: last) { return id }
-                    isVerified = false
+                    // Retention removes a commit with its entries, and the feed reports them.
+                    let hasExpired: Bool =
+                        try own != nil
+                        && snapshot.expiredCount(
+                            among: [log.author: [last...last]], in: scope, root: store.identity.root
+                        ) > 0
+                    if !hasExpired { isVerified = false }
                     return nil
                 }
                 guard isSameHistory, isVerified, !progress.isAhead else { return nil }
