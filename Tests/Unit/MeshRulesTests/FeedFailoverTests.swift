@@ -71,6 +71,20 @@ private let orders = Scope("orders@site/s1")!
         #expect(again == ["a", "early", "late"])
     }
 
+    @Test func `receives a log entry once although both servers stored it`() async throws {
+        let (mesh, one, two) = try await stores(.sqlite)
+        let before = try standing(one)
+        let request = WriteRequest(
+            scope: orders, writes: [Write(.put, try RecordKey("o"), body: [1])],
+            idempotency: ("sale", Blake2b.hash([1])))
+        for store in [one, two] { _ = try await store.write(request) }
+        let after = try standing(one)
+        #expect(try await two.reconcile(with: one) != nil)
+        #expect(try told(two, to: before, of: one) == ["o"])
+        #expect(try told(two, to: after, of: one) == [])
+        withExtendedLifetime(mesh) {}
+    }
+
     @Test func `must resync if the server lacks records that it has received`() async throws {
         let (mesh, one, two) = try await stores(.sqlite)
         let thief = PeerWriter(mesh.identity("thief"))
