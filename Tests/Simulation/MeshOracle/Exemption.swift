@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Why the oracle no longer requires an acknowledged write to be shown, or to stay replaced.
+/// Why the oracle no longer requires an acknowledged write to be visible, or to stay replaced.
 public enum Exemption: String, CaseIterable, Sendable {
     /// Every disk that was known to hold it was wiped, rolled back or switched off for good.
     case lostDisk = "lost-disk"

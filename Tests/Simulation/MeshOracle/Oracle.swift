@@ -1,32 +1,35 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What apps may rely on, judged from what apps did and saw.
+/// Checks a replicated store's guarantees against the history that its clients have observed.
 ///
-/// It knows no dot, context, digest or rule of this project: only who wrote what where, what the
-/// writer had been shown when it wrote, what was acknowledged, what was shown since, and which
-/// disks were lost. One write replaces another if its app had been shown the other, or one that
-/// replaces it. From that alone follows what must be shown once all servers agree. It imports
-/// nothing, so that it can be held beside any store, also beside logs of real servers.
+/// The oracle knows nothing of the store's version vectors or digests. It records who wrote what
+/// and where, what the writer had read, what was acknowledged, what servers have shown (returned to
+/// readers) since, and which disks were lost. One write replaces another if its client had read
+/// that write, or one that replaces it.
+///
+/// After convergence, each server must show every acknowledged write that was not replaced, and
+/// none that was replaced or rejected. `Exemption` lists the faults that relax these rules. The
+/// module has no imports, so it can check any store, and also the logs of real servers.
 public struct Oracle: Sendable {
-    /// A write of an app, by the order in which they were made.
+    /// A client's write, numbered in the order of the requests.
     public typealias WriteID = Int
     /// A server's disk.
     public typealias DiskID = Int
 
     /// A key of a scope.
     public struct Cell: Hashable, Comparable, Sendable {
-        /// Where.
+        /// The namespace and its audience.
         public let scope: String
-        /// Which.
+        /// The key within the scope.
         public let key: String
 
-        /// Names a cell.
+        /// Creates a cell.
         public init(scope: String, key: String) {
             self.scope = scope
             self.key = key
         }
 
-        /// By scope, then by key.
+        /// Orders by scope, then by key.
         public static func < (lhs: Cell, rhs: Cell) -> Bool {
             (lhs.scope, lhs.key) < (rhs.scope, rhs.key)
         }
@@ -36,7 +39,7 @@ public struct Oracle: Sendable {
     public enum Kind: Sendable {
         /// A value, which a write that has seen it replaces.
         case register
-        /// Entries that stay.
+        /// Append-only entries, which are never replaced.
         case log
     }
 
@@ -44,31 +47,29 @@ public struct Oracle: Sendable {
         let cell: Cell
         let kind: Kind
         let isDeletion: Bool
-        /// Everything that it replaces: what its app was shown, and what that replaces.
+        /// The writes that its client had read and, transitively, those that they replace.
         var replaces: Set<WriteID>
         let disk: DiskID
         var isAcknowledged = false
-        /// Whether it was ever shown: then it was made, acknowledged or not.
+        /// A write that a server has shown was applied, even if it was never acknowledged.
         var wasShown = false
-        /// The disks that hold it, or something that replaces it, as far as was seen.
+        /// The disks that are known to hold this write or one that replaces it.
         var holders: Set<DiskID> = []
         /// The first reason for which it may be missing: every disk that was known to hold it was
         /// lost, or its author's revocation may have cut it off.
         var mayBeLost: Exemption?
-        /// Whether a revocation has surely cut it off.
+        /// Whether it must never be shown, because it was refused or lies past a revocation cutoff.
         var isCut = false
         /// The first reason for which it may be shown although it was replaced. Its successor may
         /// be in a writer generation that a revocation has cut off entirely, on another branch of a
         /// fork, or one of two copies of a retried write.
         var mayReturn: Exemption?
-        /// In which history it was written, where a machine has gone on from an earlier moment, so
-        /// that another write may be in the same place; nil where no machine has.
+        /// The branch of a forked log that it belongs to, or nil if the log has not forked.
         var history: Int?
-        /// The other disks that took it as a retry.
+        /// The other disks that applied it as a retry.
         var takers: Set<DiskID> = []
-        /// The disks of the site at which it was taken twice; empty if it was taken once.
+        /// The disks of the site at which it was applied twice; empty if it was applied once.
         var site: Set<DiskID> = []
-        /// Whether it is of one of several histories.
         var isForked: Bool { history != nil }
 
         mutating func allowLoss(_ reason: Exemption) { mayBeLost = mayBeLost ?? reason }
@@ -78,34 +79,34 @@ public struct Oracle: Sendable {
 
     private var writes: [Write] = []
     private var byCell: [Cell: [WriteID]] = [:]
-    /// Cells in which a server that keeps to no rule has written: only agreement is asked for.
+    /// Cells that a Byzantine server has written. Servers need only agree about them.
     private var spoiled: Set<Cell> = []
     private var revoked: Set<DiskID> = []
     private var departed: Set<DiskID> = []
     /// Servers that cannot be relied on to reconcile retries.
     private var impaired: Set<DiskID> = []
     private var forked: [DiskID: Int] = [:]
-    /// Cells in which somebody replaced a value of a machine that has written twice.
+    /// Cells in which another server replaced a value from a forked log.
     private var confused: Set<Cell> = []
     private var told: [String: [Cell: [WriteID]]] = [:]
 
-    /// Nothing has happened.
+    /// Creates an oracle with an empty history.
     public init() {}
 
     /// How many writes were acknowledged.
     public var acknowledgedCount: Int { writes.count(where: \.isAcknowledged) }
 
-    // MARK: What happens
+    // MARK: Recording
 
-    /// An app writes, having been shown `saw` in the cell just before.
+    /// Records a write by a client that has just read the values `saw` from the cell.
     ///
-    /// - Returns: the name that the value must carry, so that it is known when it is shown.
+    /// - Returns: The ID that the value must contain, so that later reads can identify it.
     public mutating func write(
         _ cell: Cell, _ kind: Kind, isDeletion: Bool, saw: [WriteID], on disk: DiskID
     ) -> WriteID {
         var replaces: Set<WriteID> = []
         if kind == .register {
-            // What its server holds and does not show was replaced there before.
+            // A write that the server holds but does not show has already been replaced there.
             let held = (byCell[cell] ?? []).filter { writes[$0].holders.contains(disk) }
             for seen in Set(saw).union(held)
             where writes.indices.contains(seen) && writes[seen].kind == .register {
@@ -120,25 +121,25 @@ public struct Oracle: Sendable {
         if forked[disk] != nil { writes[writes.count - 1].allowReturn(.fork) }
         byCell[cell, default: []].append(writes.count - 1)
         confuse(cell, replaces, disk: disk)
-        // Whoever is revoked and has not heard of it writes for nobody.
+        // A server that is unaware of its revocation still writes, but no peer accepts the result.
         writes[writes.count - 1].isCut = revoked.contains(disk)
         return writes.count - 1
     }
 
-    /// A write was acknowledged: it lies on the disk of the server that did so.
+    /// Records an acknowledgement, which means that the write is on that server's disk.
     public mutating func acknowledge(_ id: WriteID, on disk: DiskID? = nil) {
         writes[id].isAcknowledged = true
         hold(id, on: disk ?? writes[id].disk)
     }
 
-    /// Another server of `site` took the same write once more, having shown `saw` there.
+    /// Records that another server of `site`, which showed `saw`, applied a retry of the write.
     ///
-    /// It is shown once, and whatever replaces one copy replaces both. A value that only one of the
-    /// two servers replaced with it may be shown or not.
+    /// The write must be shown only once, and whatever replaces one copy replaces both. A value
+    /// that it replaced on only one of the two servers may or may not be shown.
     public mutating func again(_ id: WriteID, saw: [WriteID], on disk: DiskID, site: Set<DiskID>) {
         writes[id].takers.insert(disk)
         writes[id].site.formUnion(site)
-        // Whoever cut off the first server did not cut off this one.
+        // A revocation of the first server does not invalidate this server's copy.
         if !revoked.contains(disk) { writes[id].isCut = false }
         guard writes[id].kind == .register else { return }
         let held = (byCell[writes[id].cell] ?? []).filter { writes[$0].holders.contains(disk) }
@@ -154,7 +155,7 @@ public struct Oracle: Sendable {
         writes[id].replaces.formUnion(replacedHere)
     }
 
-    /// A server has lost data or has a wrong clock, so retries at its site may not be reconciled.
+    /// Records that a server lost data or has a wrong clock, so its site may not reconcile retries.
     public mutating func impair(_ disk: DiskID) { impaired.insert(disk) }
 
     /// Whether all servers of a site can reconcile retries.
@@ -162,26 +163,27 @@ public struct Oracle: Sendable {
         site.isDisjoint(with: impaired) && site.isDisjoint(with: revoked)
     }
 
-    /// The write was refused, and must not be shown.
+    /// Records that a write was refused, so that it must never be shown.
     public mutating func refuse(_ id: WriteID) { writes[id].isCut = true }
 
-    /// A server showed a cell.
+    /// Records the values that a server showed for a cell.
     ///
-    /// - Parameter isSound: whether its disk has never rotted. One that has may show a value whose
-    ///   proof is gone, and so owes nothing.
+    /// - Parameter isIntact: Whether the disk has never been corrupted. A corrupt disk may show a
+    ///   value whose proof of authorship is lost, so it does not count as a replica.
     public mutating func observe(
         _ cell: Cell, shows values: [WriteID], on disk: DiskID, isSound: Bool = true
     ) {
         for value in values where writes.indices.contains(value) {
             if !revoked.contains(disk) { writes[value].wasShown = true }
-            // What it replaces may never have come here.
+            // The writes that this value replaces may never have reached this disk.
             if isSound { hold(value, on: disk) }
         }
     }
 
-    /// A machine goes on with its memory from an earlier moment, at which its disk held `kept`: it
-    /// writes a second time in places in which it had written before. What one of the two histories
-    /// replaced may be shown again.
+    /// Records that a machine resumed from a memory snapshot, at which its disk held `kept`.
+    ///
+    /// The server reuses sequence numbers, so its log forks. A value that only one of the two
+    /// branches replaced may be shown again.
     public mutating func fork(_ disks: Set<DiskID>, but kept: Set<WriteID>) {
         for id in writes.indices where disks.contains(writes[id].disk) && !kept.contains(id) {
             if writes[id].history == nil { writes[id].history = 0 }
@@ -193,8 +195,8 @@ public struct Oracle: Sendable {
         }
     }
 
-    /// Where another server has replaced what one of the two histories says, nobody can tell which
-    /// of them its writer had seen.
+    /// If another server replaces a value from a forked log, no replica can determine which branch
+    /// its writer had read.
     private mutating func confuse(_ cell: Cell, _ replaced: Set<WriteID>, disk: DiskID) {
         guard forked[disk] == nil, replaced.contains(where: { writes[$0].isForked }) else {
             return
@@ -202,18 +204,19 @@ public struct Oracle: Sendable {
         confused.insert(cell)
     }
 
-    /// An app deletes a whole object, and a field of it has rotted on its server. The values of
-    /// that field which the server once held may go with the object.
+    /// Records that a client deletes an object while corruption hides one of its fields.
+    ///
+    /// The deletion may also remove the values of that field that the server once held.
     public mutating func deleteUnseen(_ cell: Cell, among held: Set<WriteID>) {
         for id in byCell[cell] ?? [] where held.contains(id) && !writes[id].isDeletion {
             writes[id].allowLoss(.corruption)
         }
     }
 
-    /// A server that keeps to no rule has written to a cell as it liked.
+    /// Records that a Byzantine server has written arbitrary values to a cell.
     public mutating func spoil(_ cell: Cell) { spoiled.insert(cell) }
 
-    /// A disk is gone, or holds something older: `kept` is what it held when that was made.
+    /// Records that a disk was wiped or rolled back, and has lost every write except `kept`.
     public mutating func lose(
         _ disk: DiskID, but kept: Set<WriteID> = [], because reason: Exemption = .lostDisk
     ) {
@@ -224,8 +227,9 @@ public struct Oracle: Sendable {
         }
     }
 
-    /// A server is to leave for good, and may, since another holds all that it holds: that other
-    /// one owes it from now on, and whoever relies on the one that left has nothing.
+    /// Records that a server leaves the mesh after handing all its writes over to `target`.
+    ///
+    /// From now on the target must keep them, and the departed disk does not count as a replica.
     public mutating func leave(_ disk: DiskID, to heir: DiskID) {
         let all = held(on: disk)
         departed.insert(disk)
@@ -237,23 +241,25 @@ public struct Oracle: Sendable {
         if !departed.contains(disk) { writes[id].holders.insert(disk) }
     }
 
-    /// What only a revoked server holds is nothing that anybody else will ever get.
+    /// A write that only revoked servers hold can never reach another server.
     private mutating func forfeitIfLost(_ id: WriteID, because reason: Exemption) {
         if writes[id].holders.isSubset(of: revoked) { writes[id].allowLoss(reason) }
     }
 
-    /// What a disk is known to hold, for an image of it.
+    /// Returns the writes that a disk is known to hold.
     public func held(on disk: DiskID) -> Set<WriteID> {
         Set(writes.indices.filter { writes[$0].holders.contains(disk) })
     }
 
-    /// A disk was copied, or an image of it put back.
+    /// Records that a disk holds these writes, for example because it is a clone.
     public mutating func place(_ held: Set<WriteID>, on disk: DiskID) {
         for id in held { hold(id, on: disk) }
     }
 
-    /// A server was revoked; what `witness` shows of its writes stands, and what it surely did not
-    /// know does not.
+    /// Records the revocation of the server that owns `disks`.
+    ///
+    /// `witness` is the view of the server that supplied the cutoffs. The revoked server's writes
+    /// in that view stay valid, and those that the witness certainly lacked must disappear.
     public mutating func revoke(_ disks: Set<DiskID>, witness shown: [Cell: [WriteID]]) {
         revoked.formUnion(disks)
         for id in writes.indices
@@ -261,8 +267,8 @@ public struct Oracle: Sendable {
             writes[id].allowReturn(.revocation)
             let isShown = shown[writes[id].cell]?.contains(id) ?? false
             if isShown { continue }
-            // Where the witness shows nothing that replaces it, it knew neither; but a deletion
-            // does not show.
+            // The witness may have had this write if it shows a successor. A successor that is a
+            // tombstone counts too, because reads never show one.
             let isKnown = (byCell[writes[id].cell] ?? []).contains { other in
                 writes[other].replaces.contains(id)
                     && (writes[other].isDeletion
@@ -279,29 +285,29 @@ public struct Oracle: Sendable {
         }
     }
 
-    /// A follower of a server's feed was told of a cell, and looked at it.
+    /// Records what a change feed consumer read from a cell after an event for it.
     public mutating func tell(_ follower: String, _ cell: Cell, shows values: [WriteID]) {
         told[follower, default: [:]][cell] = values.sorted()
     }
 
-    /// A follower was told to begin anew, and has listed everything.
+    /// Replaces a consumer's view with the full listing that it has read after a feed reset.
     public mutating func restart(_ follower: String, _ all: [Cell: [WriteID]]) {
         told[follower] = all.mapValues { $0.sorted() }
     }
 
-    // MARK: What must be so
+    // MARK: Checking
 
-    /// Judges what one server shows once all agree.
+    /// Checks what one server shows after convergence.
     ///
     /// - Parameters:
-    ///   - shown: every cell with the values that are shown, the first first.
-    ///   - reads: whether the server holds a scope.
-    /// - Returns: what is wrong; nil if nothing is.
+    ///   - shown: The values of every cell, in the server's order.
+    ///   - reads: Whether the server holds a scope.
+    /// - Returns: The first violation, or nil.
     public func judge(_ shown: [Cell: [WriteID]], reads: (String) -> Bool) -> String? {
         for (cell, values) in shown.sorted(by: { $0.key < $1.key }) {
             if spoiled.contains(cell) { continue }
             for value in values {
-                // A machine that wrote twice may have written a value again that stood after all.
+                // After a fork, the author may rewrite a value whose original also survives.
                 let isOnce = values.count { $0 == value } == 1
                 if !isOnce, !(writes.indices.contains(value) && writes[value].isForked) {
                     return "\(cell) shows \(value) twice"
@@ -322,17 +328,16 @@ public struct Oracle: Sendable {
         return nil
     }
 
-    /// Why a value must not be shown; nil if it may be.
     private func fault(of id: WriteID) -> String? {
         let write = writes[id]
         if write.isDeletion { return "which is a deletion" }
         if write.isCut { return "which was refused, or was cut off with its author" }
         if write.kind == .log || write.mayReturn != nil { return nil }
         let replacers = (byCell[write.cell] ?? []).filter { writes[$0].replaces.contains(id) }
-        // A machine that goes on from an earlier moment finds replaced what it had not replaced,
-        // and writes it again.
+        // A machine that resumes from a snapshot may find the value replaced by a write that it
+        // does not remember making, and then rewrites the value.
         if replacers.contains(where: { writes[$0].isForked }) { return nil }
-        // Only the site that took a write twice knows that both copies are one.
+        // Only the site that applied a write twice knows that both copies are the same write.
         if !write.site.isEmpty {
             let isLocal = replacers.allSatisfy { write.site.contains(writes[$0].disk) }
             guard isLocal, reconcilesRetries(at: write.site) else { return nil }
@@ -341,15 +346,15 @@ public struct Oracle: Sendable {
         return replacer.map { "which \($0) had seen and replaced" }
     }
 
-    /// Whether a write is surely there: what was acknowledged is, and what was ever shown.
+    /// Whether a write was acknowledged or shown, and no fault can have undone it.
     private func stands(_ id: WriteID) -> Bool {
         let write = writes[id]
         return (write.isAcknowledged || write.wasShown) && write.mayBeLost == nil && !write.isCut
             && !isConfused(write)
     }
 
-    /// Whether it cannot be told what a write of one of several histories replaced, or what
-    /// replaced it: where another server, or another history, wrote the same cell.
+    /// Whether the causal order of a forked write is unknown, because another server or another
+    /// branch wrote the same cell.
     private func isConfused(_ write: Write) -> Bool {
         guard let history = write.history, write.kind == .register else { return false }
         return confused.contains(write.cell)
@@ -358,7 +363,6 @@ public struct Oracle: Sendable {
             }
     }
 
-    /// Whether every server must show a value.
     private func mustShow(_ id: WriteID) -> Bool {
         guard stands(id), !writes[id].isDeletion else { return false }
         if writes[id].kind == .log { return true }
@@ -367,8 +371,8 @@ public struct Oracle: Sendable {
         }
     }
 
-    /// Counts the acknowledged writes whose fate `judge` leaves open, and those that a revocation
-    /// has cut off. Each write counts once.
+    /// The number of acknowledged writes that `check` neither requires nor forbids, or that a
+    /// revocation has cut off, by reason.
     public var exemptions: [Exemption: Int] {
         writes.indices.compactMap(exemption).reduce(into: [:]) { $0[$1, default: 0] += 1 }
     }
@@ -384,29 +388,29 @@ public struct Oracle: Sendable {
         let successors = (byCell[write.cell] ?? []).filter { writes[$0].replaces.contains(id) }
         if isConfused(write) || successors.contains(where: { writes[$0].isForked }) { return .fork }
         guard successors.contains(where: stands) else { return .uncertainSuccessor }
-        // The only other excuse that `fault` has for a replaced write is that two servers took it.
+        // Otherwise `reasonToHide` tolerates a replaced write only if two servers applied it.
         return write.mayReturn ?? .retry
     }
 
-    /// Judges whether a follower's last words for each cell are what its server shows.
+    /// Returns how a feed consumer's view differs from what its server shows, or nil.
     public func judge(follower: String, _ shown: [Cell: [WriteID]]) -> String? {
         let told = told[follower] ?? [:]
         for cell in Set(told.keys).union(shown.keys).sorted() {
             let now = (shown[cell] ?? []).sorted()
             if told[cell] ?? [] != now {
                 return
-                    "the feed of \(follower) last told \(told[cell] ?? []) of \(cell), which shows \(now)"
+                    "the feed of \(follower) reported \(told[cell] ?? []) of \(cell), which shows \(now)"
             }
         }
         return nil
     }
 
-    /// Judges whether two servers show the same.
+    /// Returns how two servers differ in the scopes that they share, or nil.
     public static func difference(
         _ one: [Cell: [WriteID]], _ other: [Cell: [WriteID]], shared: (String) -> Bool
     ) -> String? {
         for cell in Set(one.keys).union(other.keys).sorted() where shared(cell.scope) {
-            // A log shows first what its server held first.
+            // The order is ignored, because each server lists a log's entries as it received them.
             let (mine, theirs) = (Set(one[cell] ?? []), Set(other[cell] ?? []))
             if mine != theirs {
                 return "\(cell) shows \(one[cell] ?? []) here and \(other[cell] ?? []) there"
@@ -417,6 +421,6 @@ public struct Oracle: Sendable {
 }
 
 extension Oracle.Cell: CustomStringConvertible {
-    /// `key in scope`.
+    /// The cell as `'key' in scope`.
     public var description: String { "'\(key)' in \(scope)" }
 }

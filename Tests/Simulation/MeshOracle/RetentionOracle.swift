@@ -117,7 +117,7 @@ public struct RetentionOracle: Sendable {
         }
     }
 
-    /// Allows what is not overdue yet to stay for so many more days.
+    /// Postpones each removal that is not yet overdue until at least `days` from today.
     public mutating func postponeDeadlines(days: Int) {
         for id in writes.indices {
             guard let deadline = writes[id].deadline, deadline >= today else { continue }

@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Checks one counter with a floor: nothing is sold twice, and the value counts every increment.
+/// Checks a stock counter that must not fall below zero: nothing is sold twice, and the value
+/// includes every increment.
 ///
-/// It knows what clients requested and which disks hold each increment, and nothing about rights.
-/// A fault exempts only single increments:
+/// Servers divide the stock into *rights*, the amounts that each may sell. The ledger ignores
+/// those, and knows only what clients requested and which disks hold each increment. A fault
+/// exempts only single increments:
 ///
 /// - one that no disk holds any more;
 /// - a sale by a server that lacks a *hidden* increment, which is one that a fault may keep from it
-///   without a sign.
+///   undetectably.
 public struct StockLedger: Sendable {
-    /// Names an increment. One that no client requested is a transfer of rights.
+    /// Identifies an increment. One that no client requested is a transfer of rights.
     public typealias ID = UInt64
     /// A server's disk.
     public typealias DiskID = Oracle.DiskID
@@ -18,13 +20,13 @@ public struct StockLedger: Sendable {
     public enum Fault: Sendable {
         /// Its server, or the one that replaces it, can tell that records are missing.
         case evident
-        /// It may lack records without a sign.
+        /// It may lack records undetectably.
         case silent
     }
 
     private struct Request {
         let amount: Int64
-        /// Nil without a definite response.
+        /// Nil until the client has a definite response.
         var isApplied: Bool?
     }
 
