@@ -103,7 +103,7 @@ struct ActionRunner {
         case .approve(let waiting, let name):
             on(name) { node in on(waiting) { trustOperator.approve($0, at: node) } }
         case .encrypt(let name): on(name, trustOperator.encrypt)
-        default: log.fail("\(action) is no action of an operator")
+        default: log.fail("\(action) is not an operator action")
         }
     }
 
@@ -162,7 +162,7 @@ struct ActionRunner {
 
     private func on(_ name: String, _ body: (SimulatedNode) -> Void) {
         guard let node = fleet.node(named: name) else {
-            return log.fail("the scenario names '\(name)', which is not there")
+            return log.fail("the scenario names '\(name)', which does not exist")
         }
         body(node)
     }

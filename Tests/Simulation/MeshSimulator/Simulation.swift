@@ -4,20 +4,21 @@ internal import MeshCore
 package import MeshOracle
 internal import MeshRules
 
-/// Runs one scenario in virtual time. The seed decides everything that the scenario leaves open.
+/// Runs one scenario on the production runtime and store, with simulated time, disks and network.
 ///
-/// Each round performs the scenario's actions, heals all faults, waits for convergence and audits.
+/// The seed decides everything that the scenario leaves open, so a run can be replayed exactly.
+/// Each round performs the scenario's actions, heals all faults, waits for convergence, and checks
+/// the servers against the history of their clients.
 package final class Simulation {
-    /// The result of a run.
     package struct Report: Sendable {
         package let seed: UInt64
         /// The first broken guarantee; nil if there was none.
         package var failure: String?
-        /// How often the run has reached each mark.
+        /// How often the run has reached each coverage mark.
         package var marks: [Mark: Int] = [:]
         /// The kinds of incident that the centre held at the last audit.
         package var incidents: Set<String> = []
-        /// The lies that were sent on a link.
+        /// The kinds of forged message that were sent on a link.
         package var lies: Set<Lie> = []
         /// A hash of all engine steps and of what they sent, in order.
         package var trace: UInt64 = 0
@@ -25,9 +26,7 @@ package final class Simulation {
         package var diskHash: String = ""
         /// The number of machines, including clones and retired ones.
         package var nodes: Int = 0
-        /// The number of engine steps.
         package var steps: Int = 0
-        /// The number of acknowledged writes.
         package var acknowledged: Int = 0
         /// How many of those the oracle has exempted from its guarantees, by reason.
         package var exemptions: [Exemption: Int] = [:]
@@ -45,7 +44,6 @@ package final class Simulation {
         package var disks: [String: [UInt8]] = [:]
     }
 
-    /// Whether the run prints what happens.
     package var narrates: Bool = false
 
     private let scenario: Scenario

@@ -3,9 +3,9 @@
 import MeshOracle
 import MeshSimulator
 
-/// Says how much of some runs the audit could not check, and why.
+/// Summarises how many writes of some runs the audit could not check, and why.
 struct ExemptionSummary: CustomStringConvertible {
-    /// A smaller sample counts as this large, because one lost disk could exceed any share of it.
+    /// The smallest denominator for `exceeds`, because one lost disk can dominate a small sample.
     private static let sampleMin: Int = 200
 
     let reports: [Simulation.Report]

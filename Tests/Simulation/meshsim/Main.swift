@@ -6,7 +6,10 @@ import MeshCrypto
 import MeshSimulator
 import Synchronization
 
-/// Runs scenarios in virtual time, each seed twice where asked, on two threads.
+/// The simulator's command line.
+///
+/// It runs scenarios on two threads, and repeats every 25th seed to check that runs are
+/// deterministic.
 @main
 struct MeshSim: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -14,30 +17,30 @@ struct MeshSim: ParsableCommand {
         abstract:
             "Run scenarios in the simulator; a failing seed prints the command that replays it.")
 
-    @Argument(help: "Scenario files; with --all those of the folder.")
+    @Argument(help: "The scenario files to run.")
     var scenarios: [String] = []
     @Option(help: "The folder of scenarios.")
     var folder = "cluster/scenarios"
     @Option(help: "The first seed, as 0x….", transform: Self.number)
     var seed: UInt64 = 1
-    @Option(help: "How many seeds of each scenario.")
+    @Option(help: "The number of seeds for each scenario.")
     var seeds = 1
-    @Flag(help: "The full mix of faults.")
+    @Flag(help: "Run the scenario that mixes all faults at random.")
     var mix = false
     @Flag(help: "Content rollouts: schedules, stages, probes, rollbacks and crashes.")
     var content = false
     @Flag(help: "Every scenario, and 400 seeds of the full mix.")
     var all = false
-    @Option(help: "Sites of so many servers, with commas between: what membership costs there.")
+    @Option(help: "Measure the cost of membership at these comma-separated site sizes.")
     var site: String?
-    @Option(help: "With --site: lose this part of all packets, and count false alarms.")
+    @Option(help: "With --site: drop this fraction of packets, and count false alarms.")
     var loss: Double?
-    @Option(help: "With --loss: for so many hours.") var hours = 24
-    @Flag(help: "Say what happens.")
+    @Option(help: "With --loss: the number of simulated hours.") var hours = 24
+    @Flag(help: "Print every event.")
     var verbose = false
     @Flag(help: "Print hashes of each run's events and final disks, to compare runs.")
     var trace = false
-    @Option(help: "A folder for the servers' disks after a run that fails, to look into.")
+    @Option(help: "Save the servers' disks in this folder after a failed run.")
     var keep: String?
     @Option(help: "Fail if more than this percentage of the bounded increments is exempt.")
     var exemptMax: Int = 10
@@ -122,7 +125,7 @@ struct MeshSim: ParsableCommand {
         let count = wrong.withLock { $0 }
         print(
             "\(jobs.count) runs of \(hours) h with \(Int(loss * 100)) % lost: "
-                + "\(count) times a living server was taken for away")
+                + "\(count) times a live server was declared unreachable")
         if count > 0 { throw ExitCode.failure }
     }
 

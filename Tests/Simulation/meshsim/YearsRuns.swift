@@ -6,9 +6,9 @@ import MeshSimulator
 
 /// `meshsim --years` and `--days`: runs the long simulation for a range of seeds, on one thread.
 struct YearsRuns: ParsableArguments {
-    @Option(help: "Run a chain of shops with retention for so many years.")
+    @Option(help: "Run a chain of shops with retention for this many years.")
     var years: Int?
-    @Option(help: "The same, for so many days.")
+    @Option(help: "The same, for this many days.")
     var days: Int?
     @Option(help: "With --years or --days: the retention period in days.")
     var retain = YearsSimulation.Options().retentionDays

@@ -6,6 +6,7 @@ import Testing
 
 @testable import MeshSimulator
 
+/// An exemption is an acknowledged write that the oracle stops checking because of a fault.
 @Suite("The oracle's exemptions") struct ExemptionTests {
     private let cell = Oracle.Cell(scope: "notes", key: "k")
     private var oracle = Oracle()
@@ -66,7 +67,7 @@ import Testing
         #expect(oracle.exemptions == [.retry: 1] && accepts([old, new]))
     }
 
-    @Test mutating func `count only acknowledged writes to a key that a liar wrote`() {
+    @Test mutating func `count only acknowledged writes to a key that a Byzantine server wrote`() {
         put(on: 0)
         _ = oracle.write(cell, .register, isDeletion: false, saw: [], on: 0)
         oracle.spoil(cell)

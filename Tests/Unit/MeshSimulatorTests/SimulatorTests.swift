@@ -8,7 +8,7 @@ import Testing
 @testable import MeshSimulator
 
 @Suite("A scenario") struct ScenarioTests {
-    @Test func `is read from its lines, in order of time`() throws {
+    @Test func `is parsed with its steps sorted by time`() throws {
         let scenario = try Scenario(
             name: "two",
             text: """
@@ -41,7 +41,7 @@ import Testing
         ("at 5s expect s1-1 linked", "is not understood"),
         ("at 5s expect s1-1 intact s1-2", "is not understood"),
     ])
-    func `with a mistake is refused with its line`(text: String, reason: String) {
+    func `reports a syntax error with its line number`(text: String, reason: String) {
         let refusal = #expect(throws: Scenario.Malformed.self) {
             try Scenario(name: "bad", text: text)
         }
@@ -68,7 +68,7 @@ import Testing
         #expect(report.failure?.contains("expected 'unlinked s1-2' at s1-1") == true)
     }
 
-    @Test func `does the same twice under one seed, and something else under another`() throws {
+    @Test func `gives the same trace for one seed, and a different trace for another`() throws {
         let first = try run(Self.text, seed: 7)
         let again = try run(Self.text, seed: 7)
         let other = try run(Self.text, seed: 8)
@@ -77,7 +77,7 @@ import Testing
         #expect(first.trace != other.trace)
     }
 
-    @Test func `fails where a mark of its scenario is not reached`() throws {
+    @Test func `fails when a required coverage mark is not reached`() throws {
         let report = try run("sites 1\nmarks siblings\nend 1s", seed: 1)
         #expect(report.failure?.contains("did not reach 'siblings'") == true)
     }
@@ -110,7 +110,7 @@ import Testing
         #expect(lostSome)
     }
 
-    @Test func `answers nothing after the last write before its power cut`() throws {
+    @Test func `fails writes and syncs after a scheduled power cut`() throws {
         let disk = SimulatedDisk()
         defer { disk.unmount() }
         #expect(disk.open("a", creating: true))
@@ -122,13 +122,13 @@ import Testing
 
 @Suite("A large site") struct LargeSiteTests {
     @Test(.enabled(if: runsSlowTests))
-    func `links each server with a few, and carries each commit once to each`() throws {
+    func `keeps few links per server, and delivers each commit about once to each`() throws {
         try Sodium.start()
         let site = SiteSimulation(servers: 40, seed: 3)
         #expect(site.run(atMost: .seconds(10)) { site.complete(39) == 40 } != nil)
         site.run(.seconds(60))
         #expect(site.degrees.allSatisfy { (4...10).contains($0) }, "\(site.degrees)")
-        // The first commit finds the tree.
+        // The first commit builds the broadcast tree.
         try site.write(7, sequence: 1)
         site.run(.seconds(2))
         let carried = site.commitsCarried
@@ -142,7 +142,7 @@ import Testing
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `knows who died, falls silent about it, and goes on telling commits`() throws {
+    func `detects dead servers, stops gossiping about them, and still broadcasts commits`() throws {
         try Sodium.start()
         let site = SiteSimulation(servers: 40, seed: 4)
         _ = site.run(atMost: .seconds(10)) { site.complete(39) == 40 }

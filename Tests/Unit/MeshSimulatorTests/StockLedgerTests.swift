@@ -3,7 +3,10 @@
 import MeshOracle
 import Testing
 
-/// Disk 0 is the centre and disk 1 a shop's server, which has sold both of its two seats.
+/// Tests the checker that detects overselling of a bounded counter.
+///
+/// Disk 0 is the centre. Disk 1 is a shop's server, which starts each test having received two
+/// items (increment 1) and sold both (increments 2 and 3).
 @Suite("The stock ledger") struct StockLedgerTests {
     private var ledger: StockLedger = StockLedger()
 
@@ -20,7 +23,7 @@ import Testing
     }
 
     @Test(arguments: [StockLedger.Fault.evident, .silent])
-    mutating func `excuses reselling a replicated sale only after a silent fault`(
+    mutating func `allows selling an item twice only after an undetectable disk fault`(
         fault: StockLedger.Fault
     ) {
         ledger.observe([1, 2, 3], on: 0)
@@ -40,12 +43,12 @@ import Testing
         #expect(resales == [nil, "sold 1 that were not there"])
     }
 
-    @Test mutating func `excuses no loss without a fault`() {
+    @Test mutating func `reports sales that are lost without a fault`() {
         ledger.observe([1], on: 1)
         #expect(ledger.exemptCount == 0 && ledger.check(2) != nil)
     }
 
-    @Test mutating func `excuses no resale while a neighbour has the only copy of the sale`() {
+    @Test mutating func `reports a resale while a neighbour has the only copy of the sale`() {
         ledger.observe([1], on: 0)
         ledger.observe([1, 2, 3], on: 2)
         ledger.observe([1], on: 1, after: .evident)

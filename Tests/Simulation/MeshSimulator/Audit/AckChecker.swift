@@ -7,12 +7,12 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Checks acknowledgements that claim replicas against what the replicas have sent.
+/// Checks that a server reports a write as replicated only after the replicas have acknowledged it.
 ///
 /// Once a server says that it holds a log, the oracle expects its disk to have those writes. They
 /// must then survive the loss of their author's disk.
 final class AckChecker {
-    /// Acknowledged writes, with the end of their log after they were made.
+    /// Acknowledged writes, with the last sequence number and commit hash of their log.
     private struct Batch {
         let through: UInt64
         let commit: Digest

@@ -37,7 +37,8 @@ struct Convergence {
                 servers.storeFailed(at: fleet.nodes[error.node], with: error.cause)
                 continue
             }
-            // A server rewrites records whose proof is lost only after it is in sync with all.
+            // A server rewrites records that have lost their signature only after it is in sync
+            // with every peer, so allow time for that.
             let isDamaged: Bool = fleet.members.contains { node in
                 node.readStore(reportingTo: log) { try $0.damageCount() } ?? 0 > 0
             }
@@ -64,7 +65,7 @@ struct Convergence {
     private func disagreement() throws -> String? {
         let members: [SimulatedNode] = fleet.members
         if let stalled = members.first(where: { $0.server?.stall.isBlocking == true }) {
-            return "\(stalled.name) takes its disk for stalled"
+            return "\(stalled.name) considers its disk stalled"
         }
         if let difference = try Digests.difference(among: members) { return difference }
         for node in members {

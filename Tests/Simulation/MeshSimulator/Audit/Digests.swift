@@ -7,7 +7,9 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// Compares the servers' digests. Equal digests only say when to audit, and prove nothing.
+/// Compares the servers' Merkle roots to decide when to audit.
+///
+/// Equal roots do not prove correctness, which is the oracle's job.
 enum Digests {
     struct Unreadable: Error {
         let node: Int

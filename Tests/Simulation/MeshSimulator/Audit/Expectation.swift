@@ -11,7 +11,7 @@ internal import MeshTrust
 
 /// What a scenario requires of one server at one moment.
 ///
-/// The oracle judges only records, and only after the mesh has healed. An expectation covers what
+/// The oracle checks only records, and only after the mesh has healed. An expectation covers what
 /// an operator sees meanwhile.
 package struct Expectation: Sendable, Equatable, CustomStringConvertible {
     /// The facts about the server itself.
@@ -63,7 +63,7 @@ package struct Expectation: Sendable, Equatable, CustomStringConvertible {
             holds = try CounterClients.value(of: StockAudit.key, at: node) == value
         case .relation(let relation, let name):
             guard let other = fleet.node(named: name) else {
-                throw RunFailure(reason: "the scenario names '\(name)', which is not there")
+                throw RunFailure(reason: "the scenario names '\(name)', which does not exist")
             }
             holds = try Self.holds(relation, from: node, engine: engine, store: store, to: other)
         }

@@ -17,9 +17,10 @@ final class History {
     var incidents: IncidentAudit = IncidentAudit()
     /// The bounded counter of each site.
     let stock: StockAudit
-    /// The sites at which a fault may have lost or bypassed the fence of a refused request.
+    /// The sites at which a fault may have lost or bypassed a fence, the marker that keeps a
+    /// delayed attempt of a refused request from being applied.
     var unfencedSites: Set<String> = []
-    /// The busy counter of each site.
+    /// The high-traffic counter of each site, which tests retries.
     var rush = CounterLedger()
     private var retriable: [Oracle.DiskID: [Retriable]] = [:]
     private var disksWithLoss: Set<Oracle.DiskID> = []

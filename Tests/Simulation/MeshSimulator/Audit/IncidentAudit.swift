@@ -4,6 +4,8 @@ internal import MeshRules
 internal import MeshStore
 
 /// Checks that servers raise only those kinds of incident that the run's faults can cause.
+///
+/// An incident is a server's report of an anomaly, such as a rollback or a forked log.
 struct IncidentAudit {
     private var justified: Set<Incident.Kind> = []
 
@@ -11,7 +13,8 @@ struct IncidentAudit {
         let rollback: Set<Incident.Kind> = [.rollback, .numberRepeated, .floorBreached]
         switch action {
         case .copy: justified.formUnion(Incident.Kind.allCases)
-        // A revert within two seconds of its snapshot goes unnoticed, like a rewind.
+        // A server cannot detect a restored snapshot if its clock goes back too (`rewind`), or if
+        // the snapshot is under two seconds old (`revert`), so either may fork its log.
         case .rewind, .revert, .lie: justified.formUnion(rollback.union([.fork, .discarded]))
         case .restore, .copyBack, .rot, .disk(_, .lying): justified.formUnion(rollback)
         case .revoke, .rotate(_, excluding: .some):

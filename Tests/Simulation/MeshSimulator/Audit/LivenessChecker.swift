@@ -6,17 +6,17 @@ internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Finds delays of one server that end before a run is judged, so that the oracle cannot see them.
+/// Detects stalls of one server that end before the final audit, where the oracle cannot see them.
 ///
-/// Each method returns what is wrong, or nil.
+/// Each check returns a description of the violation, or nil.
 struct LivenessChecker {
     /// This is about a minute.
     private static let ghostTicksMax: Int = 300
 
-    /// For how many ticks the server has taken each dead neighbour for alive.
+    /// For how many ticks the server has considered each dead neighbour alive.
     private var ghostTicks: [NodeID: Int] = [:]
 
-    /// No log may go on waiting for a record that the store has just taken.
+    /// Checks that no log still waits for a dependency that the store has just ingested.
     static func fault(of node: SimulatedNode, after input: Input) -> String? {
         guard case .ingested(_, let ticket, let outcome) = input, outcome.hasAdvanced else {
             return nil
@@ -36,16 +36,16 @@ struct LivenessChecker {
     {
         countGhosts(of: node, among: nodes)
         if ghostTicks.values.contains(where: { $0 > Self.ghostTicksMax }) {
-            return "\(node.name) has taken a dead neighbour for alive for a minute"
+            return "\(node.name) has considered a dead neighbour alive for a minute"
         }
-        // The pause for a held log starts at a second and doubles, so each try needs that time.
+        // A blocked log's backoff starts at one second and doubles, which bounds its attempts.
         let isOvercounted: Bool = (node.engine?.waits.all ?? [:]).values.contains {
             now.since($0.since) < .seconds((1 << (min($0.tries, 9) - 1)) - 1)
         }
         return isOvercounted ? "\(node.name) backs off for tries that it has not made" : nil
     }
 
-    /// In a wide site a server relies on others to probe most of its neighbours.
+    /// Skips large sites, where a server relies on others to probe most of its neighbours.
     private mutating func countGhosts(of node: SimulatedNode, among nodes: [SimulatedNode]) {
         guard let membership = node.engine?.membership, !membership.isLargeSite, !node.isPaused
         else {

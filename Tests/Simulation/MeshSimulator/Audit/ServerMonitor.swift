@@ -9,8 +9,7 @@ internal import MeshSQLite
 internal import MeshStore
 internal import MeshTrust
 
-/// Watches the servers from inside. It records the marks that they reach, and checks their limits
-/// and liveness.
+/// Inspects the servers' internal state to record coverage marks and check limits and liveness.
 final class ServerMonitor {
     /// What was last seen of one machine.
     private struct Observed {
@@ -67,7 +66,7 @@ final class ServerMonitor {
         if let fault = seen.liveness.tick(node, among: fleet.nodes, at: now) { log.fail(fault) }
     }
 
-    /// Marks each counter of the store that has risen since the last call.
+    /// Records a coverage mark for each store counter that has risen since the last call.
     func recordCounters(of store: Store, at node: SimulatedNode) {
         let (new, old) = (store.statistics.counts, self[node].counters)
         self[node].counters = new

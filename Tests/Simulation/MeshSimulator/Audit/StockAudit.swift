@@ -16,7 +16,7 @@ final class StockAudit {
     private let fleet: Fleet
     /// The latest fault of each disk.
     private var faults: [Oracle.DiskID: StockLedger.Fault] = [:]
-    /// The increments of each log by their number, because a cell lists only the latest.
+    /// The increments of each log by number, because a counter's record lists only the latest.
     private var numbered: [LogName: [UInt64: StockLedger.ID]] = [:]
     private var lastRead: [Oracle.DiskID: (process: Int, transactions: Int)] = [:]
 

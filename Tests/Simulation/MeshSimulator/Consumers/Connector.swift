@@ -14,7 +14,6 @@ internal import MeshTrust
 struct Connector {
     private struct Row {
         var cells: [Oracle.Cell: [Oracle.WriteID]]
-        /// Set for an entry of a log.
         var entry: Dot?
         /// Set for a state that had siblings: its key and its visible value.
         var conflict: (key: RecordKey, value: [UInt8]?)?
@@ -43,7 +42,6 @@ struct Connector {
         connection.map { $0.node == node.index && $0.process == node.process } ?? false
     }
 
-    /// Resumes from the stored progress.
     mutating func connect(
         to node: SimulatedNode, _ store: Store, pageSize: Int, resets: Bool
     ) throws {

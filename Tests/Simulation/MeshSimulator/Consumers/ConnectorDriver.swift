@@ -16,7 +16,9 @@ struct ConnectorDriver {
 
     init(seed: UInt64) { random = SeededGenerator(seed: seed ^ 0xc0_ffee) }
 
-    /// Has the connector of a node's site read a few pages, if it is connected there or moves.
+    /// Lets the connector of the node's site read a few pages, if it is connected to this node.
+    ///
+    /// On one call in eight, the connector reconnects to this node first.
     mutating func visit(_ node: SimulatedNode, _ store: Store, apps: Apps) throws {
         var connector = connectors.removeValue(forKey: node.site) ?? Connector()
         defer { connectors[node.site] = connector }

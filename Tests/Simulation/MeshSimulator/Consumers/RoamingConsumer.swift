@@ -6,7 +6,10 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// A consumer of the change feed that moves between the servers of a site with its bookmark.
+/// A change feed consumer that moves between the servers of a site.
+///
+/// It resumes from a bookmark: a position in one server's feed, plus a checkpoint that is valid at
+/// the other servers.
 struct RoamingConsumer {
     /// Its name in the oracle.
     let name: String

@@ -61,7 +61,7 @@ struct RolloutChecker {
         publications[version] = publication
     }
 
-    /// A disk switched to another version.
+    /// Records that a server has switched to another version.
     mutating func served(_ name: String, _ version: Int, minute: Int, at seconds: Double) {
         guard var server = servers[name], let publication = publications[version] else {
             return require(false, "\(name) serves \(version), which was never published")
@@ -87,7 +87,7 @@ struct RolloutChecker {
         servers[name] = server
     }
 
-    /// The state of a disk after any change.
+    /// Checks that a disk stores and serves the files of its active version.
     mutating func disk(_ name: String, servedFiles: Int?, stored: Set<Int>) {
         guard let version = servers[name]?.serving else { return }
         let expected = publications[version]?.files
@@ -96,7 +96,7 @@ struct RolloutChecker {
             servedFiles.map(stored.contains) == true, "\(name) lacks the files of \(version)")
     }
 
-    /// A probe ended that started while the version was served.
+    /// Records the result of a health probe that started while the version was served.
     mutating func probed(_ name: String, _ version: Int, passed: Bool, at seconds: Double) {
         guard var server = servers[name], server.serving == version else { return }
         if !passed {

@@ -16,11 +16,8 @@ package final class RolloutSimulation {
         case probeNotRun, prune
     }
 
-    /// The result of a run.
     package struct Report: Sendable {
-        /// The first invariant that was violated.
         package let violation: String?
-        /// How often each event occurred.
         package let counts: [Event: Int]
         /// One line for each event. The same seed gives the same lines.
         package let trace: [String]
@@ -43,7 +40,6 @@ package final class RolloutSimulation {
     private var counts: [Event: Int] = [:]
     private var trace: [String] = []
 
-    /// Prepares the run that the seed determines.
     package init(seed: UInt64) { random = SeededGenerator(seed: seed) }
 
     /// Runs to the end, or to the first violation.

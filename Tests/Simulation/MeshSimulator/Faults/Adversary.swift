@@ -12,7 +12,7 @@ internal import MeshTrust
 
 /// Makes a server Byzantine. It sends forged messages on the server's links, bypassing its engine.
 final class Adversary {
-    /// The lies that were told by a server with at least one link.
+    /// The kinds of forged message that were sent on at least one link.
     private(set) var liesSent: Set<Lie> = []
     private let scheduler: Scheduler
     private let log: RunLog
@@ -21,7 +21,7 @@ final class Adversary {
     private let history: History
     /// The keys whose values have invented dots in their contexts, by the node that the dots name.
     private var keysWithInventedDots: [NodeID: [RecordKey]] = [:]
-    /// The nodes that have signed two lineage summaries under one name.
+    /// The nodes that have signed two conflicting summaries of their earlier writer generations.
     private var equivocators: Set<NodeID> = []
 
     init(
@@ -125,7 +125,9 @@ final class Adversary {
         send(from: node) { [.commits(summaries[$0 % 2].encoded)] }
     }
 
-    /// Uses only revocations that every running server has, since others still trust the key.
+    /// Forges a record with a revoked server's key, at a sequence number before its cutoff.
+    ///
+    /// It uses only revocations that every running server has, since others still trust the key.
     private func backdate(_ key: RecordKey, from accomplice: SimulatedNode) {
         for revocation in fleet.revocations {
             let cut = revocation.cuts.first { $0.scope == Apps.notes && !$0.life.isSeal }

@@ -8,27 +8,26 @@ internal import MeshSQLite
 internal import MeshStore
 internal import MeshTrust
 
-/// What is wrong with a disk that still works.
+/// A fault of a disk that still has power.
 package enum DiskFault: String, CaseIterable, Sendable {
-    /// Nothing more fits; reads go on.
+    /// Files cannot grow. Reads still succeed.
     case full
-    /// The next write fails, and none after it.
+    /// Only the next write fails.
     case failing
-    /// It says that writes last, and keeps them in a memory that goes with the power. It loses the
-    /// last of them, in their order.
+    /// Syncs succeed but leave the data in a volatile cache. A power cut loses the latest writes.
     case lying
-    /// It takes a hundred times as long.
+    /// Operations take a hundred times as long.
     case slow
     /// No call returns until the fault ends.
     case hung
 }
 
-/// A file beside the database, by how its name ends.
+/// The suffix of a file beside the database: its write-ahead log, or its local metadata (`notes`).
 package enum SideFile: String, CaseIterable, Sendable {
     case wal, notes
 }
 
-/// What the action `rot` corrupts.
+/// What the scenario action `rot` corrupts.
 package enum CorruptionTarget: Sendable, Equatable {
     /// A random offset of the database file.
     case database
@@ -111,7 +110,7 @@ struct DiskFaults {
         }
         if let offset = node.disk.rot("mesh.sqlite-\(file)", &scheduler.random) {
             log.mark(file == .wal ? .rotInLog : .rotInNotes)
-            // Corrupt notes excuse neither a lost record nor a failed start.
+            // Corrupt local metadata excuses neither a lost record nor a failed start.
             if file == .wal { recordCorruption(of: node, at: offset) }
             if file == .notes { node.mayReportLostNote = true }
         }

@@ -18,7 +18,7 @@ struct Forger {
         (signingKey, mesh) = (identity.nodeKey, identity.root.meshID)
     }
 
-    /// A value in `notes`, which every server may write.
+    /// Forges a value in the namespace `notes`, which every server may write.
     func note(
         _ key: RecordKey, seen: [Dot] = [], first: UInt64 = 1, inherits: [Inheritance] = [],
         policy: PolicyID? = nil
@@ -28,7 +28,7 @@ struct Forger {
             sign(record, in: Apps.notes, first: first, inherits: inherits, policy: policy))
     }
 
-    /// A header that is signed for one key, with the record of another.
+    /// Forges a commit whose header is signed for one key, but which holds the record of another.
     func note(_ key: RecordKey, swappedFor other: RecordKey) -> CommitsMessage {
         let signed: Commit = sign(record(key), in: Apps.notes)
         return message(
@@ -37,11 +37,12 @@ struct Forger {
                 records: [record(other)]))
     }
 
-    /// A value in `prices`, which only the centre may write.
+    /// Forges a value in the namespace `prices`, which only the centre may write.
     func price(_ key: RecordKey) -> CommitsMessage {
         message(sign(record(key), in: Scope(namespace: "prices", audience: .all)))
     }
 
+    /// Forges a lineage summary: a commit without records that lists earlier writer generations.
     func summary(of lineage: [Inheritance]) -> CommitsMessage {
         let header = CommitHeader(
             scope: Apps.notes, author: author, first: 1, count: 1, previous: .zero, root: .zero,

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// A false statement that a Byzantine server with a valid key can sign or send.
+///
+/// A value's *context* is the version vector of what it supersedes. A *writer generation* is a
+/// period in which a server appends to the same logs, and a *lineage* is a chain of generations.
 package enum Lie: String, CaseIterable, Sendable {
     /// A value whose context has a sequence number that an honest server has not reached.
     case future
     /// A value whose context has a writer generation that never existed.
     case invention
-    /// A generation that inherits more of the server's own log than exists.
+    /// A generation that claims to have seen more of its predecessor's log than exists.
     case inheritance
     /// A log that starts near the highest sequence number.
     case jump

@@ -53,7 +53,7 @@ final class MachineFaults {
         restore(image, at: node)
     }
 
-    /// Puts the image back file by file, as `cp -a` does. The server can notice that.
+    /// Restores the image file by file, as `cp -a` does. The server can detect the new inode.
     func restoreFiles(of node: SimulatedNode) {
         guard let image = images[node.index] else { return }
         restoreImage(of: node)
@@ -135,7 +135,7 @@ final class MachineFaults {
         servers.start(node)
     }
 
-    /// Scraps a machine, and enrols an empty one under its name.
+    /// Destroys a machine, and enrols an empty one under its name.
     func replace(_ node: SimulatedNode) {
         guard isRemovable(node) else { return }
         scrap(node)

@@ -17,8 +17,9 @@ struct ProcessFaults {
         scheduler.schedule(after: .milliseconds(300)) { servers.start(node) }
     }
 
-    /// Cuts the power after so many more writes to the disk, or after five seconds. If the server
-    /// is down, the cut hits its next start.
+    /// Cuts the power after `writes` more disk writes, or after five seconds.
+    ///
+    /// If the server is down, the power fails during its next start.
     func cutPower(_ node: SimulatedNode, afterWrites writes: Int) {
         node.disk.failAfter(writes: writes)
         guard node.isUp else { return }

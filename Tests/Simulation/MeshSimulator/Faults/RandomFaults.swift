@@ -2,8 +2,9 @@
 
 internal import MeshCore
 
-/// Injects random faults of every kind until `end`. It performs most of them as scenario actions,
-/// so that the narration lists them.
+/// Injects random faults of every kind until `end`.
+///
+/// Most run as scenario actions, so that verbose output lists them.
 struct RandomFaults {
     private static let lossRates: [Double] = [0, 0.02, 0.1, 0.3]
     private static let decadeSeconds: Int = 315_569_520
@@ -121,7 +122,10 @@ struct RandomFaults {
         schedule(.start(name), after: duration + .seconds(2))
     }
 
-    /// Each reboot starts a writer generation. The server writes in each, so that lineages fill up.
+    /// Restarts a server eight times with writes in between, to build a long chain of writer
+    /// generations.
+    ///
+    /// Each reboot starts a generation, which has logs of its own.
     private func restartRepeatedly(_ name: String) {
         let namespace: String = scheduler.pick(["notes", "notes", "cards", "stock"])
         for count in 0..<8 {

@@ -12,7 +12,7 @@ final class Fleet {
     private(set) var nodes: [SimulatedNode] = []
     /// Every revocation that an operator has signed, whether or not a server has it.
     private(set) var revocations: [Revocation] = []
-    /// The servers whose tickets a rotation of the enrolment key has not retained.
+    /// The servers that were excluded by a rotation of the enrolment key.
     private var excluded: Set<NodeID> = []
     private let scheduler: Scheduler
 
@@ -67,7 +67,9 @@ final class Fleet {
         Set(nodes.filter { $0.site == site }.map(\.index))
     }
 
-    /// Of a WAL only the length counts: SQLite salts it from a generator that all threads share.
+    /// Hashes all files, to compare two runs.
+    ///
+    /// A WAL contributes only its length: SQLite salts it from a generator that all threads share.
     func hashDisks() -> String {
         var writer = WireWriter()
         for node in nodes {

@@ -3,27 +3,26 @@
 internal import MeshCore
 internal import Synchronization
 
-/// A disk in memory that loses at a power cut what was not synced, in any order, down to sectors.
+/// An in-memory disk on which a power cut loses or tears any subset of the unsynced writes.
 ///
-/// SQLite's own file layer is the boundary: everything above it is what a server runs. `DiskLayer`
-/// hands SQLite's calls to the disk that a path names.
+/// `SimulatedVFS` routes SQLite's file operations here. Everything above the VFS is production
+/// code.
 final class SimulatedDisk: Sendable {
-    /// The unit that a disk writes whole or not at all, in bytes.
+    /// The unit of atomic writes.
     static let sectorByteCount = 512
     private static let prefix = "/simulated/"
 
-    /// What came of a write.
     enum Written: Sendable {
         case done, full, failed
     }
 
     private struct Change {
-        /// Counts the changes of all files, so that they can be undone in order.
+        /// Orders the changes across all files, so that the latest can be undone.
         let number: Int
         let offset: Int
         let before: [UInt8]
         let after: [UInt8]
-        /// The file's length before, and after.
+        /// The file's length before and after the change.
         let lengths: (Int, Int)
     }
 
@@ -39,19 +38,17 @@ final class SimulatedDisk: Sendable {
         var fault: DiskFault?
         var hasRefusedWrite = false
         var changes = 0
-        /// How many changes there were where the disk said, and lied, that they last.
+        /// The value of `changeCount` at each sync that a lying disk only pretended to perform.
         var promises: [Int] = []
     }
 
-    /// What a power cut did.
     struct Loss: Equatable {
-        /// Writes that are gone.
         var lost = 0
-        /// Writes of which some sectors are gone.
+        /// Writes that have lost only some of their sectors.
         var torn = 0
     }
 
-    /// A copy of the files, as they were synced.
+    /// A copy of all files, including their unsynced writes.
     struct Image: Sendable {
         fileprivate let files: [String: [UInt8]]
     }
@@ -60,37 +57,33 @@ final class SimulatedDisk: Sendable {
     private static let nextNumber = Atomic<Int>(1)
 
     private let state = Mutex(State())
-    /// The disk's folder.
     let path: String
 
-    /// Makes an empty disk and mounts it; `unmount` takes it away.
+    /// Creates an empty disk, which stays mounted until `unmount`.
     init() {
         let number = Self.nextNumber.add(1, ordering: .relaxed).newValue
         path = "\(Self.prefix)\(number)/"
         Self.mounted.withLock { $0[path] = self }
     }
 
-    /// The disk on which a path lies.
     static func holding(_ path: String) -> SimulatedDisk? {
         guard path.hasPrefix(prefix), let end = path.dropFirst(prefix.count).firstIndex(of: "/")
         else { return nil }
         return mounted.withLock { $0[String(path[...end])] }
     }
 
-    /// Nothing finds the disk any more.
     func unmount() { Self.mounted.withLock { $0[path] = nil } }
 
     // MARK: Faults
 
-    /// The machine loses its power after so many more writes; nil for not at all.
+    /// Schedules a power failure after this many more writes. Nil cancels it.
     func failAfter(writes: Int?) { state.withLock { $0.writesLeft = writes } }
 
-    /// Something is wrong with the disk from now on; nil if it is in order.
     func set(_ fault: DiskFault?) {
         state.withLock { state in
-            // What a disk that has lied has lost comes out when it works again.
+            // A lying disk without power keeps its fault, so that `cutPower` applies the loss.
             if state.fault == .lying, state.isDead { return }
-            // One that goes on may have kept its word by now.
+            // A disk that stops lying flushes its cache.
             if state.fault == .lying, fault != .lying {
                 for name in state.files.keys { state.files[name]?.unsynced = [] }
                 state.promises = []
@@ -99,15 +92,14 @@ final class SimulatedDisk: Sendable {
         }
     }
 
-    /// What is wrong with the disk.
-    /// Whether the fault `failing` has ever struck.
+    /// Whether the fault `failing` has ever made a write fail.
     var hasRefusedWrite: Bool { state.withLock { $0.hasRefusedWrite } }
 
     var fault: DiskFault? { state.withLock { $0.fault } }
 
-    /// Damages a file somewhere: one bit, which a rebuild corrects, or two bits, or a whole sector.
+    /// Corrupts one bit (which a rebuild corrects), two bits or a whole sector, at random.
     ///
-    /// - Returns: where; nil where nothing is.
+    /// - Returns: The offset, or nil if the file is empty or missing.
     func rot(_ name: String, _ random: inout SeededGenerator) -> Int? {
         let (chance, kind) = (random.next(), random.next())
         return state.withLock { state in
@@ -126,9 +118,9 @@ final class SimulatedDisk: Sendable {
         }
     }
 
-    /// Flips the last two bits of some bytes wherever they stand in a file.
+    /// Flips the last two bits of every occurrence of `pattern` in a file.
     ///
-    /// - Returns: the first such place; nil where there is none.
+    /// - Returns: The first corrupted offset, or nil if there is no occurrence.
     func rot(_ name: String, in part: [UInt8]) -> Int? {
         state.withLock { state in
             let places = (state.files[name]?.bytes ?? []).ranges(of: part).map { $0.upperBound - 1 }
@@ -137,16 +129,15 @@ final class SimulatedDisk: Sendable {
         }
     }
 
-    /// Every file as it is now, by its name.
     var contents: [String: [UInt8]] { state.withLock { $0.files.mapValues(\.bytes) } }
 
-    /// Whether nothing can be read or written any more.
+    /// Whether all reads and writes fail.
     var isDead: Bool { state.withLock { $0.isDead } }
 
-    /// From now on every access fails, so that a process that ends leaves the files as they are.
+    /// Makes every access fail, so that a dying process cannot change the files.
     func freeze() { state.withLock { $0.isDead = true } }
 
-    /// Works again, with everything that was written: only a process had died.
+    /// Ends a freeze without losing any writes, as after the crash of a process.
     func thaw() {
         state.withLock { state in
             state.isDead = false
@@ -154,7 +145,7 @@ final class SimulatedDisk: Sendable {
         }
     }
 
-    /// Loses what was not synced, or some of it, and works again.
+    /// Loses a random subset of the unsynced writes, and makes the disk usable again.
     func cutPower(_ random: inout SeededGenerator) -> Loss {
         var seed = SeededGenerator(seed: random.next())
         return state.withLock { state in
@@ -177,9 +168,7 @@ final class SimulatedDisk: Sendable {
         }
     }
 
-    /// A disk that lied goes back to one of the moments at which it said that everything lasts.
-    ///
-    /// - Returns: how many writes are gone.
+    /// Rolls a lying disk back to one of its faked syncs, and returns the number of lost writes.
     private static func loseTail(_ state: inout State, _ random: inout SeededGenerator) -> Int {
         let kept =
             state.promises.isEmpty
@@ -241,25 +230,19 @@ final class SimulatedDisk: Sendable {
         bytes.replaceSubrange(offset..<end, with: part)
     }
 
-    /// What a backup of the disk's image would hold.
     var image: Image { state.withLock { Image(files: $0.files.mapValues(\.bytes)) } }
 
-    /// Puts an image back, as someone with a backup would.
     func restore(_ image: Image) {
         state.withLock { $0.files = image.files.mapValues { File(bytes: $0) } }
     }
 
-    /// Takes every file away.
     func wipe() { state.withLock { $0.files = [:] } }
 
     // MARK: Files
 
-    /// Whether there is such a file.
     func exists(_ name: String) -> Bool { state.withLock { $0.files[name] != nil } }
 
-    /// Makes a file where there is none.
-    ///
-    /// - Returns: whether it is there now.
+    /// Returns whether the file exists, after creating it if requested.
     func open(_ name: String, creating: Bool) -> Bool {
         state.withLock { state in
             if state.isDead { return false }
@@ -271,10 +254,10 @@ final class SimulatedDisk: Sendable {
         }
     }
 
-    /// Takes a file away, at once and for good.
+    /// Deletes a file. The deletion is durable at once.
     func delete(_ name: String) { state.withLock { if !$0.isDead { $0.files[name] = nil } } }
 
-    /// Renames a file if it exists, at once and for good. Returns false if the disk fails.
+    /// Renames a file if it exists, atomically and durably. Returns false if the disk fails.
     func rename(_ name: String, to target: String) -> Bool {
         state.withLock { state in
             guard Self.takesWrite(&state) else { return false }
@@ -283,12 +266,11 @@ final class SimulatedDisk: Sendable {
         }
     }
 
-    /// The length of a file, in bytes.
     func size(_ name: String) -> Int { state.withLock { $0.files[name]?.bytes.count ?? 0 } }
 
-    /// Reads into a buffer; what lies past the end reads as zeros.
+    /// Reads into a buffer, with zeros past the end of the file.
     ///
-    /// - Returns: how many bytes were there; nil if the disk is dead.
+    /// - Returns: The number of bytes that came from the file, or nil if the disk is dead.
     func read(_ name: String, at offset: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int? {
         let address = UInt(bitPattern: buffer.baseAddress)
         let count = buffer.count
@@ -310,7 +292,7 @@ final class SimulatedDisk: Sendable {
         }
     }
 
-    /// Writes bytes that a power cut may yet take away.
+    /// Writes bytes, which are not durable until `sync`.
     func write(_ name: String, at offset: Int, _ bytes: [UInt8]) -> Written {
         state.withLock { state in
             guard Self.takesWrite(&state), var file = state.files[name] else { return .failed }
@@ -330,7 +312,7 @@ final class SimulatedDisk: Sendable {
         }
     }
 
-    /// Shortens a file, which a power cut may yet undo.
+    /// Shortens a file, which is not durable until `sync`.
     func truncate(_ name: String, to length: Int) -> Bool {
         state.withLock { state in
             guard Self.takesWrite(&state), var file = state.files[name] else { return false }
@@ -348,7 +330,7 @@ final class SimulatedDisk: Sendable {
         }
     }
 
-    /// Makes a file's writes last, or says so.
+    /// Makes a file's writes durable, unless the disk is lying.
     func sync(_ name: String) -> Bool {
         state.withLock { state in
             guard Self.takesWrite(&state) else { return false }

@@ -3,7 +3,7 @@
 internal import MeshSQLite
 internal import MeshStore
 
-/// A simulated disk as recovery sees it.
+/// Adapts a `SimulatedDisk` to the file operations that database recovery uses.
 struct SimulatedFiles: DatabaseDisk {
     private struct File: RawFile {
         let disk: SimulatedDisk

@@ -4,7 +4,7 @@ internal import MeshRuntime
 internal import MeshSQLite
 internal import MeshStore
 
-/// The catch-up marker on a simulated disk.
+/// The file on a simulated disk that exists until a new or restored database has caught up.
 struct SimulatedMarker: CatchUpMarker {
     let files: SimulatedFiles
 

@@ -35,15 +35,16 @@ final class SimulatedNode {
     let name: String
     /// The identity in the data directory. A running process keeps the one that it started with.
     var identity: DataDirectory.Identity
-    /// The key that the server deposits with its peers. Rows stay in clear, because random nonces
-    /// would make the disks of two runs differ.
+    /// The encryption key that the server escrows with its peers.
+    ///
+    /// Rows stay unencrypted, because random nonces would make the disks of two runs differ.
     var storageKey: StorageSeal?
-    /// Where peers have confirmed that they hold `storageKey`.
+    /// The peers that have confirmed that they hold `storageKey`.
     var escrowAddresses: Set<Address> = []
     let disk = SimulatedDisk()
     let clock: WallClock
     let machine = Memory()
-    /// The writer generations after which the store summarises a lineage.
+    /// The number of writer generations (sets of logs, begun at a reboot) in one summary.
     var lineageLives: Int
     /// Whether the disk was cloned from another machine, whose identity this one shares.
     var isClone: Bool = false
@@ -54,7 +55,7 @@ final class SimulatedNode {
     var isRetired: Bool = false
     /// Whether its database has been corrupted. A repair does not reset this.
     var isCorrupt: Bool = false
-    /// Whether a fault kept the present process from replacing its corrupt notes.
+    /// Whether a fault kept this process from replacing its corrupt notes (local metadata).
     var usesCorruptNotes: Bool = false
     /// Whether a fault has corrupted the notes, and no start has reported a lost note since.
     var mayReportLostNote: Bool = false

@@ -7,17 +7,17 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// A mesh's keys, made from a seed.
+/// Derives a mesh's keys from a seed, and signs tickets and documents as an operator would.
 final class SimulatedTrust {
     private(set) var root: RootDocument
     private(set) var secrets: MeshSecrets
     private let roots: [SigningKey]
     private var enrol: SigningKey
     private let revoke: SigningKey
-    /// What the enrolment keys have signed, by the names that a rotation retains.
+    /// The hashes of everything that the enrolment keys have signed, for a rotation's allowlist.
     private var signed: Set<Digest> = []
     private var random: SeededGenerator
-    /// Tickets that were made: each is newer than the one before.
+    /// Serves as the tickets' timestamp, so that each is newer than the one before.
     private var ticketCount: UInt64 = 0
 
     init(seed: UInt64) {
@@ -33,7 +33,6 @@ final class SimulatedTrust {
         self.random = random
     }
 
-    /// Where a simulated host is reached.
     static func address(_ host: String) -> Address {
         guard let address = Address(host: host, port: 7374) else {
             preconditionFailure("'\(host)' is no host")
@@ -45,8 +44,9 @@ final class SimulatedTrust {
         Blake2b.hash((0..<16).map { _ in UInt8(truncatingIfNeeded: random.next()) }).bytes
     }
 
-    /// What the operator's keys say of a node whose logs are to end so: in several documents, as
-    /// of a server that has very many.
+    /// Signs the revocation of a node whose logs end at `cutoffs`.
+    ///
+    /// A small `cutoffsMax` splits it into several documents, as for a server with many logs.
     func revocations(of card: Certificate, cuts: [Revocation.Cut], most: Int = 3) -> [Revocation] {
         Revocation.shares(of: cuts, reason: "simulated", most: most).map { share in
             Revocation(
@@ -65,7 +65,6 @@ final class SimulatedTrust {
             node, link: link)
     }
 
-    /// A policy as an operator signs it.
     func policy(
         _ policy: NamespacePolicy, of namespace: String, retention: Retention = .forever,
         created: UInt64
@@ -107,7 +106,6 @@ final class SimulatedTrust {
         return root
     }
 
-    /// An operator's order to erase one key.
     func erasure(of key: RecordKey, in scope: Scope, before: UInt64, places: Context) throws
         -> Erasure
     {
@@ -116,7 +114,7 @@ final class SimulatedTrust {
             places: places, key: enrol, mesh: root.meshID)
     }
 
-    /// The same box, enrolled again under another name.
+    /// Enrols the same keys again under another name.
     func renamed(
         _ old: DataDirectory.Identity, _ name: String
     ) -> DataDirectory.Identity {

@@ -47,7 +47,6 @@ final class SimulatedNetwork {
 
     /// After removing a fault here, call `deliverHeldSegments`.
     var conditions = NetworkConditions()
-    /// Passes an input to a machine's server.
     var deliver: (Input, SimulatedNode) -> Void = { _, _ in }
     /// Passes on a later root document that a machine has received in a handshake.
     var deliverRoot: (RootDocument, SimulatedNode) -> Void = { _, _ in }
@@ -59,7 +58,7 @@ final class SimulatedNetwork {
     /// The open endpoints, by machine and link number.
     private var endpoints: [Int: [UInt64: Endpoint]] = [:]
     private var lastLinkNumbers: [Int: UInt64] = [:]
-    /// What each machine keeps of interrupted messages.
+    /// The partial messages that each machine keeps, to resume them on a new link.
     private var retained: [Int: RetainedBlocks] = [:]
 
     init(scheduler: Scheduler, log: RunLog, fleet: Fleet) {

@@ -2,7 +2,7 @@
 
 internal import MeshCore
 
-/// What is to happen, earliest first, and in the order of scheduling where times are equal.
+/// A priority queue of events, ordered by time and then by insertion.
 struct EventQueue {
     struct Event {
         let at: Instant
@@ -30,7 +30,7 @@ struct EventQueue {
         (events[one].at, events[one].number) < (events[other].at, events[other].number)
     }
 
-    /// Takes the first event that is due.
+    /// Removes and returns the earliest event, if it is due by `end`.
     mutating func next(by end: Instant) -> Event? {
         guard let first = events.first, first.at <= end else { return nil }
         events.swapAt(0, events.count - 1)

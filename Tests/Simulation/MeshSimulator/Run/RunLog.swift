@@ -9,13 +9,12 @@ struct RunFailure: Error, CustomStringConvertible {
     var description: String { reason }
 }
 
-/// Records what a run has reached, a hash of its events, and its first failure.
+/// Records a run's coverage marks, a hash of its events, and its first failure.
 final class RunLog {
     /// Beyond this many engine steps the servers are in a livelock. A run has a few thousand.
     private static let stepsMax: Int = 100_000
     private static let fnvPrime: UInt64 = 0x100_0000_01b3
 
-    /// Whether `say` prints.
     var narrates: Bool = false
     private(set) var failure: String?
     private(set) var marks: [Mark: Int] = [:]
@@ -40,7 +39,7 @@ final class RunLog {
 
     /// Fails the run if it has exceeded its steps, and returns whether it may go on.
     func mayContinue() -> Bool {
-        if failure == nil, steps > Self.stepsMax { failure = "does not come to rest" }
+        if failure == nil, steps > Self.stepsMax { failure = "livelock: too many steps" }
         return failure == nil
     }
 

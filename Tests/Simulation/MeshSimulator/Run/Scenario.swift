@@ -2,81 +2,78 @@
 
 internal import MeshCore
 
-/// What happens to a mesh, and when: read from a file that the lab runs too, on real processes.
+/// A timed script of requests and faults, parsed from a file that also runs on real processes.
 ///
 /// A line is `sites N [servers N]`, `centres N`, `marks NAME…`, `end TIME` or `at TIME ACTION`; `#`
 /// begins a comment. The centre is `centre`; sites are `s1`, `s2`, …; their servers are `s1-1`,
 /// `s1-2`, ….
 package struct Scenario: Sendable {
-    /// Something that an operator, an app or bad luck does.
+    /// A client's request, an operator's command or a fault.
+    ///
+    /// An unlabelled `String` is the name of a node.
     package enum Action: Sendable, Equatable {
-        /// An app writes so many records through a node.
         case write(node: String, namespace: String, count: Int)
-        /// Apps that had an answer of a node, or none, ask it or a neighbour again, so often.
+        /// Clients resend earlier requests to the node or to a neighbour.
         case retry(node: String, count: Int)
-        /// So many requests to a node are delayed, and retried at a neighbour meanwhile.
+        /// Requests to the node are delayed, and retried at a neighbour meanwhile.
         case delay(node: String, namespace: String, count: Int)
-        /// A node takes so many increments of one counter, and a neighbour takes some of them too.
+        /// Sends a burst of increments of one counter. Some also reach a neighbour.
         case rush(node: String, count: Int)
         /// The centre adds to a site's bounded counter.
         case supply(site: String, amount: Int)
-        /// So many customers each try to take one from the bounded counter.
+        /// Each of `count` clients tries to subtract one from the bounded counter.
         case sell(node: String, count: Int)
-        /// An operator releases the rights of a node that is down, through another.
+        /// An operator releases a stopped node's share of the bounded counters.
         case release(String, through: String)
-        /// The files of a node's image are copied back.
+        /// Restores a node's disk image file by file.
         case copyBack(String)
-        /// A site's line to all others breaks, or is mended.
+        /// Partitions a site from all others, or heals the partition.
         case wan(site: String, isCut: Bool)
-        /// Only what a site sends is lost, or only what it is sent.
+        /// Drops only a site's outgoing packets, or only its incoming ones.
         case oneWay(site: String, isOutward: Bool)
         /// The process dies at once.
         case kill(String)
-        /// The process ends in good order.
+        /// Stops the process cleanly.
         case stop(String)
-        /// The same, after it has handed over its counter rights, which takes up to five seconds.
+        /// Stops the process after it has handed over its counter rights, within five seconds.
         case shutDown(String)
-        /// The process comes up.
         case start(String)
-        /// The machine is switched off in good order, and on again.
+        /// Shuts the machine down cleanly, and starts it again.
         case reboot(String)
-        /// The process stands still, or goes on.
         case pause(String), resume(String)
-        /// The machine loses its power; up to so many of its writes later.
+        /// Cuts the power after at most this many more disk writes.
         case power(String, afterWrites: Int)
-        /// The database is gone; the keys are not.
+        /// Deletes the database, but keeps the node's keys.
         case wipe(String)
-        /// Somebody copies the disk; somebody puts the copy back.
+        /// Takes a disk image, or restores it.
         case image(String), restore(String)
-        /// A virtual machine is saved with its memory; it is put back to that; so is its clock.
+        /// `snapshot` saves a virtual machine with its memory, `revert` restores it, and `rewind`
+        /// restores its wall clock too.
         case snapshot(String), revert(String), rewind(String)
-        /// A second machine starts from a copy of the disk, under the name with a `+`; it is taken
-        /// away again.
+        /// `copy` starts a clone of the disk under the name `NODE+`, and `retire` removes a clone.
         case copy(String), retire(String)
-        /// The box is enrolled again under another name; another box takes its name.
+        /// `rename` enrols the host under a new name, and `replace` gives its name to a new host.
         case rename(String), replace(String)
-        /// An operator takes the box out of the mesh for good, once another holds what it holds.
+        /// Removes the server from the mesh, once a peer holds all its data.
         case leave(String)
-        /// Something is wrong with a disk that still works, or not any more.
         case disk(String, DiskFault?)
+        /// Corrupts stored data.
         case rot(String, CorruptionTarget)
-        /// So many further servers each write one key of `notes`, hand it to a node, and are off.
+        /// Delivers concurrent writes of one key, by `count` additional servers, to the node.
         case visitors(String, count: Int)
-        /// The store looks through all that it holds.
+        /// Verifies the whole store.
         case scrub(String)
-        /// A server with a valid key signs what is not so.
+        /// Makes the server send a forged message.
         case lie(String, Lie)
-        /// A central server defines a namespace, in one of several ways.
+        /// A central server defines a namespace with the policy `ClientModel.definitions[way]`.
         case define(String, namespace: String, way: Int)
-        /// A machine's cable is pulled out, or put in again.
+        /// Unplugs a machine from the network, or plugs it in again.
         case cable(String, isOut: Bool)
-        /// Nothing passes between two machines, or it does again.
         case block(String, String, isBlocked: Bool)
-        /// The wall clock jumps.
         case clock(String, by: Duration)
-        /// The wall clocks of everyone but this node, which is off meanwhile, go on by years.
+        /// Keeps the node off while all other wall clocks advance by years.
         case sleep(String, years: Int)
-        /// An operator takes a node out of the mesh, through another; it goes on writing.
+        /// An operator revokes a node through another. The revoked node keeps writing.
         case revoke(String, through: String)
         /// An operator gives a node the next mesh secret.
         case secret(String)
@@ -92,51 +89,44 @@ package struct Scenario: Sendable {
         case encrypt(String)
         /// The run fails unless this holds of a node.
         case expect(String, Expectation)
-        /// So great a part of all packets is lost from now on.
+        /// Sets the probability of packet loss.
         case loss(Double)
-        /// Connections between sites carry so many kbit/s from now on.
+        /// Limits connections between sites to this many kbit/s.
         case bandwidth(Int)
-        /// Chance does all of the above for so long.
+        /// Runs random requests and faults for this long.
         case mix(Duration)
     }
 
-    /// One action at its time.
     package struct Step: Sendable {
-        /// When, since the start.
+        /// The time since the start of the round.
         package let at: Duration
-        /// What.
         package let action: Action
     }
 
-    /// Why a file is not a scenario.
+    /// A syntax error. Lines are numbered from 1.
     package struct Malformed: Error, CustomStringConvertible {
-        /// The line, from 1.
         let line: Int
-        /// What is wrong there.
         let reason: String
 
-        /// For a person.
         package var description: String { "line \(line): \(reason)" }
     }
 
-    /// The file's name without folder and ending.
+    /// The file's base name.
     package let name: String
-    /// How many sites besides the centre; chance chooses within the range.
+    /// The number of sites besides the centre. The seed chooses within each range.
     package private(set) var sites = 1...1
     /// How many servers a site has.
     package private(set) var servers = 2...2
-    /// How many central servers there are.
     package private(set) var centres = 1...1
-    /// What must have happened, so that the run shows anything.
+    /// The coverage marks that a run must reach in order to pass.
     package private(set) var marks: [Mark] = []
-    /// What happens, in order.
+    /// Sorted by time.
     package private(set) var steps: [Step] = []
-    /// When faults end and everything is to come together again.
+    /// When all faults are healed and the mesh must start to converge.
     package private(set) var end = Duration.seconds(30)
-    /// How often all of that happens to one mesh; the judge speaks after each time.
+    /// How often the steps are repeated on one mesh, with an audit after each round.
     package private(set) var rounds = 1
 
-    /// Reads a file's text.
     package init(name: String, text: String) throws(Malformed) {
         self.name = name
         for (index, line) in text.split(separator: "\n", omittingEmptySubsequences: false)
@@ -271,7 +261,7 @@ package struct Scenario: Sendable {
         }
     }
 
-    /// The actions of clients, which end in a number of requests.
+    /// Parses the actions of clients, which end in a number of requests.
     private static func requests(_ verb: String, _ rest: [String]) -> Action? {
         guard let count = rest.last.flatMap({ Int($0) }), (1...1000).contains(count) else {
             return nil
@@ -295,7 +285,7 @@ package struct Scenario: Sendable {
         return low...high
     }
 
-    /// Reads `250ms`, `5s`, `2m`, `3h`, `10y`, also with a minus.
+    /// Parses a duration such as `250ms`, `5s`, `2m`, `3h` or `-10y`.
     static func time(_ text: String) -> Duration? {
         let units: [(String, Int64)] = [
             ("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("y", 31_556_952_000),

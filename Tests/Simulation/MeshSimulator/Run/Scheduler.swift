@@ -63,7 +63,7 @@ final class Scheduler {
 
     func pick<Element>(_ choices: [Element]) -> Element { choices[draw(below: choices.count)] }
 
-    /// A probability of zero draws nothing.
+    /// Returns true with the given probability. Zero consumes no random number.
     func chance(_ probability: Double) -> Bool {
         probability > 0 && Double(draw() >> 11) / Double(1 << 53) < probability
     }

@@ -7,7 +7,9 @@ internal import MeshRules
 internal import MeshRuntime
 internal import MeshStore
 
-/// Hosts the `Expirer` of each simulated process. Its timers count running time only.
+/// Runs each simulated process's `Expirer`, which deletes keys whose time to live has passed.
+///
+/// Its timers count running time only.
 final class ExpiryWorkers {
     private struct Worker {
         let process: Int

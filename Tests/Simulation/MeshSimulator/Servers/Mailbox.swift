@@ -88,7 +88,7 @@ final class Mailbox: RuntimeScheduler {
     /// The error that has stopped the store.
     var diskFailure: StoreError? { state.withLock { $0.diskFailure } }
 
-    /// What a server's host observes of its store.
+    /// Store callbacks that record failures in this mailbox.
     var observers: Store.Observers {
         var observers = Store.Observers()
         observers.failed = { [self] error in state.withLock { $0.diskFailure = error } }

@@ -7,7 +7,7 @@ internal import MeshRuntime
 internal import MeshSQLite
 internal import MeshStore
 
-/// The memory of one server process: the runtime that ships, and what waits for it.
+/// The in-memory state of one server process: the production runtime and its pending requests.
 final class ServerProcess {
     let storage: RecoveringStore
     let mailbox: Mailbox

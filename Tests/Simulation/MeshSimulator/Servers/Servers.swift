@@ -168,7 +168,6 @@ final class Servers {
         cutPower(node)
     }
 
-    /// Switches a machine off for good.
     func retire(_ node: SimulatedNode) {
         crash(node)
         network.powerOff(node)
@@ -422,7 +421,6 @@ final class Servers {
         }
     }
 
-    /// Waits for other servers to acknowledge a write.
     func awaitReplicas(
         of dot: Dot, in scope: Scope, level: AckLevel, at node: SimulatedNode,
         then waiter: @escaping (Acknowledgements.Reached) -> Void
@@ -445,7 +443,7 @@ final class Servers {
             guard case .success? = waitForStore({ store.revocations.add(revocation, done: $0) })
             else {
                 if node.disk.fault == .full || endIfDiskFailed(node) { return }
-                return log.fail("\(node.name) does not take a revocation")
+                return log.fail("\(node.name) rejects a revocation")
             }
             settle(store, at: node)
         }

@@ -29,7 +29,9 @@ extension SimulatedNode {
             || (usesCorruptNotes && StoreError(error).isCorruptOrReadOnly)
     }
 
-    /// Whether a failure is the one report of a permanent record's note that a fault has destroyed.
+    /// Whether a failure reports local metadata that an injected fault has destroyed.
+    ///
+    /// Only one such report is accepted after each fault.
     func acceptLostNote(_ operation: String, _ error: any Error) -> Bool {
         guard operation == "load the permanent records", "\(error)".contains("corrupt notes") else {
             return false
@@ -71,7 +73,7 @@ extension StoreError {
         if case .database(let code, _) = self { [11, 8].contains(code & 0xff) } else { false }
     }
 
-    /// Whether a full disk can explain a start that fails so. A rebuild needs space too.
+    /// Whether a full disk can cause this error at startup, where a rebuild needs space too.
     var mayBeLackOfSpace: Bool {
         if case .unusable = self { true } else { self == .diskFull }
     }

@@ -10,11 +10,10 @@ internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
 
-/// A site of many servers in virtual time: real engines without disks, to count what membership and
-/// spreading cost as a site grows.
+/// Measures how the cost of membership and broadcast grows with the size of a site.
 ///
-/// Handshakes and comparisons are left out: a connection stands at once, and a comparison ends
-/// without result. Stores are reduced to how far each log is known.
+/// It runs real engines in virtual time, without disks. Links open without a handshake,
+/// anti-entropy rounds always fail, and a store is reduced to the frontier of each log.
 package final class SiteSimulation {
     final class Server {
         let index: Int
@@ -49,12 +48,12 @@ package final class SiteSimulation {
     private(set) var servers: [Server] = []
     private var certificates: [[UInt8]: Certificate] = [:]
     private var shown: [NodeID: [UInt8]] = [:]
-    /// The part of all packets that is lost.
+    /// The probability that a packet is lost.
     package var loss = 0.0
-    /// How often a commit has crossed a link, news or not.
+    /// How often a commit has crossed a link, including duplicates.
     package private(set) var commitsCarried = 0
 
-    /// Makes a site; all servers start within its first second.
+    /// Creates a site whose servers all start within the first second.
     package init(servers count: Int, seed: UInt64) {
         random = SeededGenerator(seed: seed)
         let trust = SimulatedTrust(seed: random.next())
@@ -74,7 +73,6 @@ package final class SiteSimulation {
         events.add(at: now.advanced(by: pause), act)
     }
 
-    /// Lets virtual time go by.
     package func run(_ duration: Duration) {
         let end = now.advanced(by: duration)
         while let event = events.next(by: end) {
@@ -84,9 +82,9 @@ package final class SiteSimulation {
         now = end
     }
 
-    /// Lets virtual time go by until something holds, looking ten times a second.
+    /// Advances virtual time in steps of 100 ms until `condition` holds.
     ///
-    /// - Returns: how long that took; nil if it did not come to hold.
+    /// - Returns: The elapsed time, or nil after the timeout.
     package func run(atMost most: Duration, until holds: () -> Bool) -> Duration? {
         let begin = now
         while !holds() {
@@ -117,7 +115,7 @@ package final class SiteSimulation {
         schedule(after: random.jittered(.milliseconds(200), by: 0.1)) { self.tick(server) }
     }
 
-    /// A server dies: its links are reset, or nothing more is heard of it.
+    /// Kills a server. Its peers see their links reset, unless it dies `silently`.
     package func kill(_ index: Int, silently: Bool) {
         let server = servers[index]
         server.engine = nil
@@ -136,33 +134,33 @@ package final class SiteSimulation {
         }
     }
 
-    /// How many servers see so many others alive.
+    /// The number of servers that see exactly `others` live peers.
     package func complete(_ others: Int) -> Int {
         servers.count { server in
             (server.engine?.membership.siteSize ?? 0) - 1 == others
         }
     }
 
-    /// How many running servers take a server for away.
+    /// The number of running servers that consider a server unreachable.
     package func aware(of index: Int) -> Int {
         let node = servers[index].identity.certificate.node
         return servers.count { $0.engine?.membership.member(node)?.state == .away }
     }
 
-    /// How often anybody took anybody for away.
+    /// How often the running servers have declared a peer unreachable.
     package var aways: UInt64 {
         servers.reduce(0) { $0 + ($1.engine?.counters[.memberAway] ?? 0) }
     }
 
-    /// What has been sent so far: datagrams, link messages and beacons, and their bytes.
+    /// The totals of all datagrams, link messages and beacons.
     package var sent: (messages: Int, bytes: Int) {
         servers.reduce((0, 0)) { ($0.0 + $1.sent, $0.1 + $1.sentBytes) }
     }
 
-    /// Links of each running server.
+    /// The number of links of each running server.
     package var degrees: [Int] { servers.filter { $0.engine != nil }.map(\.links.count) }
 
-    /// An app writes a record on a server, which signs it.
+    /// Signs a commit of one record, and passes it to the server's engine as a local write.
     package func write(_ index: Int, sequence: UInt64) throws {
         let server = servers[index]
         let mesh = server.identity.root.meshID
@@ -183,7 +181,7 @@ package final class SiteSimulation {
         post(server, .committed([message]))
     }
 
-    /// How many running servers know a server's commits so far.
+    /// The number of running servers that have a server's log up to `sequence`.
     package func informed(of index: Int, sequence: UInt64) -> Int {
         let node = servers[index].identity.certificate.node
         return servers.count { server in
@@ -321,7 +319,7 @@ package final class SiteSimulation {
         let bytes = message.encoded
         count(server, bytes.count + 18 + 66)
         var pause = latency()
-        // TCP sends again what was lost, each time after twice as long (RFC 6298; Linux's floor).
+        // TCP doubles its retransmission timeout (RFC 6298), starting from Linux's minimum.
         var again = Duration.milliseconds(200)
         while isLost(), again < .seconds(60) {
             pause += again

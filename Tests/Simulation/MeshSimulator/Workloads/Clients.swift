@@ -7,7 +7,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Sends the requests that `Apps` makes up, retries them, and records the responses in the history.
+/// Sends the requests of `ClientModel`, retries them, and records the responses in the history.
 final class Clients {
     /// For each write of a request, its cells with what a server showed in them.
     private typealias Shown = [[(id: Oracle.WriteID, saw: [Oracle.WriteID])]]
@@ -136,7 +136,7 @@ final class Clients {
         servers.write(first.prepared.request, at: node) { [log] response in
             log.mark(.retried)
             if case .success(let receipts) = response, receipts != first.receipts {
-                log.fail("\(node.name) did again what an app had asked for once")
+                log.fail("\(node.name) applied a retried request twice")
             }
         }
     }
@@ -175,7 +175,7 @@ final class Clients {
         let authorBefore: Author = store.author
         servers.write(prepared.request, at: node) { [self] response in
             if case .failure(.idempotencyMismatch) = response {
-                return log.fail("\(node.name) takes one request for two")
+                return log.fail("\(node.name) mistakes a retry for a different request")
             }
             guard case .success(let receipts) = response else { return }
             log.mark(.retriedElsewhere)
@@ -186,7 +186,7 @@ final class Clients {
                 guard let dot = receipt.dot else { continue }
                 // A counter's receipt has a local dot even for an increment that it already had.
                 let isOld = scope.namespace == "stock" && parts.contains { $0.saw.contains($0.id) }
-                // A clone has the same node ID as its original, but writes in another life.
+                // A clone shares its original's node ID, so compare the writer generation too.
                 let isDuplicate: Bool =
                     [authorBefore, node.store?.author].contains(dot.author)
                     && !firstDots.contains(dot) && !isOld
@@ -194,7 +194,7 @@ final class Clients {
                 for (id, saw) in parts {
                     // A server that has moved knows only the idempotency keys of its present site.
                     if isDuplicate, saw.contains(id), case .site = scope.audience {
-                        log.fail("\(node.name) did again what it showed: \(id)")
+                        log.fail("\(node.name) reapplied a visible write: \(id)")
                     }
                     if isDuplicate {
                         log.mark(.takenTwice)

@@ -22,7 +22,7 @@ struct CounterClients {
     let history: History
     let slowPath: SlowPath
 
-    /// Takes from the bounded counter or, one time in four, adds to it.
+    /// Subtracts from the bounded counter or, one time in four, adds to it.
     func sell(at node: SimulatedNode) {
         do {
             guard let policy = try node.store?.policies.current(of: Self.namespace),
@@ -56,7 +56,10 @@ struct CounterClients {
         }
     }
 
-    /// Retries a payment whose first attempt reaches a neighbour, at once or late, after a top-up.
+    /// Checks that a payment whose retry was refused is never applied by its first attempt.
+    ///
+    /// The retry reaches `node` while the card is empty. The first attempt reaches a neighbour, at
+    /// once or late, after a top-up.
     private func payWithEmptyCard(at node: SimulatedNode, under policy: NamespacePolicy) throws {
         guard let other = fleet.neighbour(of: node), let otherID = other.store?.author.node,
             try node.store?.certificates.latest(of: otherID) != nil

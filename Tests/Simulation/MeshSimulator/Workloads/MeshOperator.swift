@@ -7,7 +7,7 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// The person with the mesh's keys, who defines namespaces and revokes servers.
+/// Simulates the administrator who holds the mesh's keys, defines namespaces and revokes servers.
 final class MeshOperator {
     private let scheduler: Scheduler
     private let log: RunLog
@@ -69,7 +69,7 @@ final class MeshOperator {
 
     // MARK: Rights
 
-    /// Releases the counter rights of a server that is switched off.
+    /// Releases a stopped server's rights, which are its shares of the bounded counters.
     func releaseRights(of node: SimulatedNode, through other: SimulatedNode) {
         let request: WriteRequest? = other.readStore(reportingTo: log) {
             try $0.rights.request(releasing: [node.id], restoring: [other.id])
@@ -82,7 +82,7 @@ final class MeshOperator {
 
     // MARK: Revocations
 
-    /// Revokes a server, whose logs end where `witness` has them. The server keeps running.
+    /// Revokes a running server, with cutoffs at the last records that `witness` has of its logs.
     ///
     /// The operator tries again each second while the witness is down or cannot read its store.
     func revoke(_ node: SimulatedNode, through witness: SimulatedNode, tries: Int = 30) {

@@ -67,7 +67,7 @@ struct TrustOperator {
         }
     }
 
-    /// Restarts a server with a storage key, which it must deposit with its peers.
+    /// Restarts a server with a storage key, which it must escrow with its peers.
     func encrypt(_ node: SimulatedNode) {
         servers.stop(node)
         node.storageKey = StorageSeal(SimulatedTrust.bytes(&scheduler.random))

@@ -20,7 +20,7 @@ struct Workload {
         }
     }
 
-    /// Returns what the clients with checks of their own find wrong in a converged mesh, or nil.
+    /// Runs the counter, TTL and receipt checks on a converged mesh. Returns a violation, or nil.
     func check(at nodes: [SimulatedNode]) throws -> String? {
         try counters.check(at: nodes) ?? holds.check(at: nodes) ?? receipts.check(at: fleet.centre)
     }

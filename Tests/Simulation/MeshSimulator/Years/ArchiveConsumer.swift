@@ -15,11 +15,10 @@ struct ArchiveConsumer {
     private(set) var mirror: RetentionOracle.View = [:]
     /// How often it had to receive a whole scope again.
     private(set) var resets = 0
-    /// Whether to print every connection and event.
     var narrates = false
 
     private var connection: (node: Int, process: Int, feed: PagedFeed)?
-    /// The archived entries, which an erasure selects by key, time and place.
+    /// The archived entries, which an erasure selects by key, timestamp and sequence number.
     private var entries: [RetentionOracle.WriteID: StoredVersion] = [:]
     private var cursor: String?
     private var progress: [Scope: [String: String]] = [:]

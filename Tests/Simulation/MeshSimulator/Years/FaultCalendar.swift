@@ -2,7 +2,7 @@
 
 internal import MeshCore
 
-/// The days on which a seed's faults and operations fall. Every seed has all of them.
+/// Assigns each fault and operation of a `YearsSimulation` to a random day.
 ///
 /// No two fall on one day, and none falls within a WAN outage or while a clock is wrong. They do
 /// overlap with the absence of a server and with the time in which there are two central servers.
@@ -66,7 +66,9 @@ struct FaultCalendar {
 
     private mutating func draw(_ bound: Int) -> Int { Int(random.next() % UInt64(max(bound, 1))) }
 
-    /// - Parameter isExclusive: Whether the days between the steps are taken too.
+    /// Schedules the steps from a random day on which none collides with another event.
+    ///
+    /// - Parameter isExclusive: Whether to reserve the days between the steps too.
     private mutating func place(_ steps: [(offset: Int, event: Event)], isExclusive: Bool = false)
         throws
     {

@@ -8,7 +8,7 @@ internal import MeshSQLite
 internal import MeshStore
 internal import MeshTrust
 
-/// The servers of a long run, with their calendar.
+/// The servers and the calendar of a `YearsSimulation`.
 ///
 /// There are a central server and its later successor, a shop with two servers and a shop with
 /// one. A night is a jump of all wall clocks; the monotonic clock advances only while they work.
@@ -21,7 +21,7 @@ final class ShopChain {
     let cluster: Cluster
     let firstCentre: SimulatedNode
     let secondCentre: SimulatedNode
-    /// The server that is away for a long time.
+    /// The server that goes offline for a long time.
     let absentee: SimulatedNode
     /// The one server whose clock is wrong, and by how many milliseconds it is ahead.
     var wrongClock: (node: SimulatedNode, offset: Int64)?
@@ -80,7 +80,7 @@ final class ShopChain {
         cluster.servers.settle(store, at: node)
     }
 
-    /// Shuts a server down in good order, and its machine with it.
+    /// Shuts a server and its machine down cleanly.
     ///
     /// A real server does its housekeeping every second. Here it is done once, at the end.
     func switchOff(_ node: SimulatedNode) throws {
@@ -89,7 +89,6 @@ final class ShopChain {
         node.machine.lose()
     }
 
-    /// Switches a machine off and on again.
     func reboot(_ node: SimulatedNode, whileOff: () -> Void = {}) throws {
         try switchOff(node)
         whileOff()

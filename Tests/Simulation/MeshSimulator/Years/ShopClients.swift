@@ -6,7 +6,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// The clients of a long run. They tell the oracle what they write and what they are shown.
+/// The clients of a `YearsSimulation`, which report their writes and reads to the oracle.
 ///
 /// The load is the same on every day, so a server's disk use should level off.
 final class ShopClients {
@@ -34,7 +34,7 @@ final class ShopClients {
 
     init(_ chain: ShopChain, _ options: YearsSimulation.Options, seed: UInt64) {
         (self.chain, self.options, random) = (chain, options, SeededGenerator(seed: seed))
-        // Two rounds of listing, which are at most a week apart, and a day each for restarts.
+        // Allow for two rounds of purge lists, at most a week apart, plus a day each for restarts.
         let slack = 2 * min(7, options.retentionDays / 8 + 1) + 2
         oracle = RetentionOracle(period: options.retentionDays, slack: slack)
     }
@@ -51,7 +51,7 @@ final class ShopClients {
 
     // MARK: Writing
 
-    /// Writes the customers that are never changed again, and the first of the others.
+    /// Writes the initial data: three customers that never change, an offer and other customers.
     func open(at node: SimulatedNode) throws {
         try write(
             .value, (0..<3).map { "founder/\(node.name)/\($0)" }, in: Self.customers, at: node)
@@ -179,7 +179,7 @@ final class ShopClients {
         return view
     }
 
-    /// Names the culprit in an error.
+    /// Prefixes an error from `body` with the name of the server or consumer that caused it.
     static func attribute(to culprit: String, _ body: () throws -> Void) throws {
         do { try body() } catch let failed as RunFailure { throw failed } catch {
             throw RunFailure(reason: "\(culprit): \(error)")

@@ -110,7 +110,7 @@ struct ShopOperator {
         try chain.reboot(node) { node.disk.restore(image.disk) }
         clients.oracle.restore(image.known)
         if node.site == "centre" {
-            // What it receives again starts a new period.
+            // The retention period restarts for the records that the centre receives again.
             clients.oracle.postponeDeadlines(days: retentionDays)
         } else {
             try tradeUnplugged(at: node)
@@ -142,7 +142,7 @@ struct ShopOperator {
             Apps.cell(scope, state.key), at: centre.index, readers: chain.readers(of: scope))
     }
 
-    /// Half of the revocations cut off the purge lists of the last days.
+    /// In half of the runs the revocation is backdated, which invalidates the latest purges.
     private mutating func revokeFirstCentre() throws {
         let (victim, witness) = (chain.firstCentre, chain.secondCentre)
         let days = min(retentionDays / 3, 10)
@@ -157,7 +157,7 @@ struct ShopOperator {
             cluster.fleet.record(revocation)
             cluster.servers.importRevocation(revocation, at: witness)
         }
-        // The successor counts the period from its own first day.
+        // The successor counts the retention period from its own first day.
         clients.oracle.postponeDeadlines(days: retentionDays)
     }
 }

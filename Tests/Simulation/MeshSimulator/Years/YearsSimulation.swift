@@ -10,7 +10,6 @@ internal import MeshStore
 ///
 /// Every night one server reboots, in turn. `FaultCalendar` has the faults.
 package final class YearsSimulation {
-    /// The size of a run.
     package struct Options: Sendable {
         /// At least 9 retention periods, and at least 120.
         package var days = 3650
@@ -30,7 +29,6 @@ package final class YearsSimulation {
         /// Whether the report has the files of each year.
         package var keepsFiles = false
 
-        /// Ten years.
         package init() {}
     }
 
@@ -49,11 +47,9 @@ package final class YearsSimulation {
         case removalsPostponed = "removals-postponed"
     }
 
-    /// The result of a run.
     package struct Report: Sendable {
         /// The first broken guarantee; nil if there was none.
         package var failure: String?
-        /// What the run has reached.
         package var counts: [Count: Int] = [:]
         /// The bytes in each server's files after a checkpoint, at the end of each year.
         package var diskUse: [String: [Int]] = [:]
@@ -75,7 +71,6 @@ package final class YearsSimulation {
     private var random: SeededGenerator
     private var report = Report()
 
-    /// Runs one seed.
     package static func run(_ options: Options, seed: UInt64) -> Report {
         do { return try YearsSimulation(options, seed: seed).run() } catch {
             return Report(failure: "\(error)")
@@ -85,7 +80,7 @@ package final class YearsSimulation {
     private init(_ options: Options, seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         calendar = try FaultCalendar(options, seed: random.next())
-        // A short run needs short lineages to reach seals.
+        // A short run reaches summaries of writer generations only if each covers few generations.
         let lineageLives = min(RuleLimits.lineageLives, options.days / 20)
         chain = ShopChain(seed: random.next(), lineageLives: lineageLives)
         clients = ShopClients(chain, options, seed: random.next())
@@ -153,7 +148,7 @@ package final class YearsSimulation {
         try shopOperator.perform(event)
         switch event {
         case .breakClock: break
-        // Timeouts take seconds, which would otherwise be days.
+        // Let the links time out now. A simulated day has only about a second of monotonic time.
         case .cutWAN, .depart: try chain.run(for: .seconds(60))
         // An erasure takes effect in the background.
         case .eraseOrder, .eraseCustomer: try converge()
@@ -174,7 +169,7 @@ package final class YearsSimulation {
         nodes[Int(random.next() % UInt64(nodes.count))]
     }
 
-    /// Lets time pass, and then every server do its background work.
+    /// Advances time, and then runs every server's background work.
     private func work(for duration: Duration) throws {
         try chain.run(for: duration)
         try clients.noteArrivals()
@@ -183,7 +178,7 @@ package final class YearsSimulation {
                 try workers.run(
                     at: node, of: chain.cluster.servers, now: chain.cluster.scheduler.now
                 ) {
-                    // On every other day, the consumer is away during an erasure.
+                    // On odd days, the consumer is offline during an erasure.
                     if node === chain.centre, clients.oracle.today % 2 == 0 { try consume() }
                 }
             }
@@ -205,7 +200,7 @@ package final class YearsSimulation {
 
     /// Runs until the connected servers' digests agree, and has the oracle check everything.
     ///
-    /// - Parameter isWatched: Whether to audit on the way too, since stale records are about.
+    /// - Parameter auditsEachStep: Whether to check for stale records before convergence too.
     /// - Returns: What the centre shows.
     @discardableResult
     private func converge(isWatched: Bool = false) throws -> RetentionOracle.View {

@@ -7,8 +7,9 @@ internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
 
-/// Hundreds of honest writers of one key. Each is a server with its own certificate that has signed
-/// one commit; none has an engine, so they cost a run little.
+/// Simulates hundreds of honest servers that write one key concurrently.
+///
+/// Each has its own certificate and signs one commit, but has no engine, which keeps the run cheap.
 struct Visitors {
     let trust: SimulatedTrust
     let servers: Servers

@@ -3,7 +3,7 @@
 import Foundation
 import MeshSimulator
 
-/// What a site's membership costs and how soon it knows, as the site grows.
+/// `meshsim --site`: measures membership traffic, failure detection and broadcast by site size.
 enum SiteTable {
     static func show(_ sizes: [Int], seed: UInt64) throws {
         print(
@@ -22,7 +22,7 @@ enum SiteTable {
         site.run(.seconds(60))
         let after = site.sent
         let degrees = site.degrees
-        // The first commits find the tree; those after it are measured.
+        // The first commits build the broadcast tree, so only the later ones are measured.
         for sequence in 1...20 as ClosedRange<UInt64> { try write(site, sequence) }
         let (carried, last) = (site.commitsCarried, 20...40 as ClosedRange<UInt64>)
         var slowest = Duration.zero
@@ -64,7 +64,7 @@ enum SiteTable {
         return (first, first + rest)
     }
 
-    /// Whether any living server took another for away, where packets are lost.
+    /// Counts how often packet loss makes a server declare a live peer unreachable.
     static func endure(_ size: Int, loss: Double, hours: Int, seed: UInt64) -> UInt64 {
         let site = SiteSimulation(servers: size, seed: seed)
         site.loss = loss

@@ -6,16 +6,17 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// What apps write to counters and objects, and how they read what they are shown.
+/// Generates writes to counters and objects, and decodes stored values into the oracle's write IDs.
 extension Apps {
-    /// Increments that a counter can tell apart: its value holds 53 bits.
+    /// Each increment sets a bit of its own, and a counter's value has 53 bits.
     private static let incrementsMax = 52
     private static let fields = ["a", "b", "c", "d"]
 
     // MARK: Reading
 
-    /// What an app reads under a key, each value by the write that made it. An object has a cell
-    /// for each field, whether it has a value or not.
+    /// Returns the IDs of the writes that a client sees under a key.
+    ///
+    /// An object has one oracle cell for each field, even if the field has no value.
     func shown(
         _ state: KeyState?, of key: RecordKey, in scope: Scope
     ) -> [Oracle.Cell: [Oracle.WriteID]] {
@@ -40,7 +41,7 @@ extension Apps {
         (state?.versions ?? []).filter { $0.record.kind == .put }.map { number($0.record.body) }
     }
 
-    /// The values of a field: the one in the object, then those beside it.
+    /// Returns a field's winning value, followed by its siblings.
     private static func values(_ state: KeyState?, of field: String) -> [Oracle.WriteID] {
         let name = Array(field.utf8)
         let object = state?.value.flatMap { try? FieldObject.members(of: $0.record.body) } ?? []
@@ -51,13 +52,16 @@ extension Apps {
             .map { number($0.filter { $0 != UInt8(ascii: "\"") }) }
     }
 
+    /// Parses a value of the form `w<ID>`. Anything else gives -1, which the oracle rejects.
     static func number(_ body: [UInt8]) -> Oracle.WriteID {
         let text = String(decoding: body, as: UTF8.self)
         return text.first == "w" ? Int(text.dropFirst()) ?? -1 : -1
     }
 
-    /// The increments that make up a counter's value. One that counts twice shows as another, which
-    /// nobody made, or was not to be there yet.
+    /// Decodes a counter's value into its increments, one for each bit.
+    ///
+    /// An increment that was applied twice carries into a higher bit, and so appears as one that
+    /// was never requested or should not be visible yet.
     private func bits(of body: [UInt8]?, in cell: Oracle.Cell) -> [Oracle.WriteID] {
         guard let body else { return [] }
         let text = String(decoding: body, as: UTF8.self)
@@ -79,7 +83,7 @@ extension Apps {
         var (writes, parts): ([Write], [[Prepared.Part]]) = ([], [])
         for _ in 0..<count {
             let number = random.next() % 3
-            // A counter that has told as many as it can makes way for the next.
+            // A counter that has used all its bits is succeeded by a new key.
             var (key, cell, generation) = (
                 try RecordKey("n/\(number)"), Self.cell(scope, try RecordKey("n/\(number)")), 0
             )
@@ -100,7 +104,7 @@ extension Apps {
         return prepare(writes, parts, in: scope, isNamed: true)
     }
 
-    /// An app changes fields of an object, puts another in its place, or deletes it.
+    /// Generates a request that deletes, replaces or patches an object.
     func change(
         _ node: SimulatedNode, _ store: Store, scope: Scope, random: inout SeededGenerator
     ) throws -> Prepared? {
@@ -110,6 +114,7 @@ extension Apps {
         for (cell, values) in seen.sorted(by: { $0.key < $1.key }) {
             history.observe(cell, shows: values, at: node)
         }
+        // 0 deletes the object, 1 and 2 replace it, and the rest patch it.
         let way = random.next() % 8
         if way == 0, state?.value == nil { return nil }
         var (text, parts): ([String], [Prepared.Part]) = ([], [])
@@ -135,7 +140,8 @@ extension Apps {
             default: .patch(body)
             }
         let isNamed = random.next() % 3 == 0
-        // The fields that a put or a deletion touches depend on the server. Patches are retried.
+        // Only patches are retried at another server, because the fields that a put or a delete
+        // touches depend on the server's state.
         return prepare(
             [Write(effect, key)], [parts], in: scope, isNamed: isNamed, isForNeighbours: way >= 3)
     }

@@ -9,15 +9,15 @@ internal import Synchronization
     internal import Glibc
 #endif
 
-/// SQLite's file layer on simulated disks, below the one that sums pages.
+/// An SQLite VFS that stores files on a `SimulatedDisk`, below the VFS that checksums pages.
 ///
-/// A path on no simulated disk is the affair of the machine's own layer.
+/// Paths outside the simulated disks are passed to the `unix` VFS.
 ///
 /// Source: sqlite.org, "The OS Interface or VFS" and "WAL-mode File Format" (§2, locks).
 enum DiskLayer {
     fileprivate static let former = UInt(bitPattern: sqlite3_vfs_find("unix"))
 
-    /// Registers the layer, once a process.
+    /// The first access in a process registers the VFS.
     static let isRegistered: Bool = {
         guard let former = UnsafeMutablePointer<sqlite3_vfs>(bitPattern: former) else {
             return false
@@ -30,7 +30,7 @@ enum DiskLayer {
         layer.pointee.zName = UnsafePointer(strdup("simulated"))
         layer.pointee.xOpen = openFile
         setPathMethods(layer)
-        // Only names temporary files and salts the log: nothing of ours depends on it.
+        // SQLite uses this only for temporary file names and WAL salts, so fixed bytes suffice.
         layer.pointee.xRandomness = { _, count, out in
             for index in 0..<Int(count) { out?[index] = CChar(truncatingIfNeeded: index &* 37) }
             return count
@@ -63,13 +63,13 @@ enum DiskLayer {
     }()
 }
 
-/// What SQLite hands back at each call: its own part first, then ours.
+/// Extends `sqlite3_file`, which must come first, with a retained pointer to a `Handle`.
 private struct OpenFile {
     var base: sqlite3_file
     var handle: UnsafeMutableRawPointer?
 }
 
-/// One opening of a file.
+/// An open file and the locks that it holds.
 private final class Handle: Sendable {
     let disk: SimulatedDisk
     let name: String
@@ -103,8 +103,7 @@ private final class Handle: Sendable {
         }
     }
 
-    /// Counts this opening among those that use the log's index, or not any more: then its locks
-    /// there are gone too.
+    /// Maps or unmaps the WAL index. Unmapping releases this handle's locks on it.
     func map(_ wanted: Bool) {
         isMapped.withLock { isMapped in
             if isMapped != wanted { shared.mapped(wanted ? 1 : -1) }
@@ -119,7 +118,7 @@ private final class Handle: Sendable {
         }
     }
 
-    /// Takes or gives back locks of the log's index.
+    /// Acquires or releases locks on the WAL index. Returns false if they are busy.
     func slots(_ offset: Int, _ count: Int, flags: Int32) -> Bool {
         guard shared.slots(offset, count, flags: flags) else { return false }
         let isUnlock = flags & SQLITE_SHM_UNLOCK != 0
@@ -131,13 +130,14 @@ private final class Handle: Sendable {
     }
 }
 
-/// What the openings of one file share: locks, and the index of the write-ahead log in memory.
+/// The state that all handles of one file share: its locks and the in-memory WAL index.
 private final class SharedFile: Sendable {
     private struct State {
         var readers = 0
         var isReserved = false
         var isExclusive = false
         var regions: [UInt] = []
+        /// The number of shared holders of each WAL index lock, or -1 if it is held exclusively.
         var slots = [Int](repeating: 0, count: 8)
         var mappings = 0
     }
@@ -241,7 +241,7 @@ private func handle(_ file: UnsafeMutablePointer<sqlite3_file>?) -> Handle? {
     return raw.map { Unmanaged<Handle>.fromOpaque($0).takeUnretainedValue() }
 }
 
-/// SQLite's macro for it is not visible here.
+/// `SQLITE_IOERR_SHORT_READ`, a macro that Swift does not import.
 private let shortRead = SQLITE_IOERR | 2 << 8
 private let scratch = SimulatedDisk()
 private let scratchFiles = Atomic<Int>(0)

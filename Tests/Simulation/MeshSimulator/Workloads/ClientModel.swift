@@ -8,12 +8,12 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// Makes up the requests of clients, and maps the values that servers show back to those writes.
+/// Generates random client requests, and maps the values that servers return back to those writes.
 ///
 /// A client reads all values of a key and then writes it. The oracle learns only what the client
 /// saw.
 final class Apps {
-    /// The namespaces that the centre makes at the start.
+    /// The namespaces that the centre creates at the start.
     static let namespaces: [String: NamespacePolicy] = [
         "notes": NamespacePolicy(audience: .all, writers: .any, merge: .register),
         "prices": NamespacePolicy(audience: .all, writers: .central, merge: .register),
@@ -34,19 +34,19 @@ final class Apps {
     /// The scope that every server writes.
     static let notes = Scope(namespace: "notes", audience: .all)
 
-    /// Ways in which a central server may define the namespace `club`; each alone is right.
+    /// Valid but mutually conflicting policies for the namespace `club`.
     static let definitions = [
         NamespacePolicy(audience: .all, writers: .any, merge: .register),
         NamespacePolicy(audience: .site, writers: .site, merge: .register),
         NamespacePolicy(audience: .all, writers: .any, merge: .log),
     ]
 
-    /// A request with what the oracle calls its writes.
+    /// A request, with the oracle's IDs for its writes.
     struct Prepared {
         let request: WriteRequest
-        /// Of each write of the request the cells that it writes: of an object each field is one.
+        /// The cells that each write of the request changes. Each field of an object is a cell.
         let parts: [[Part]]
-        /// Whether a neighbour may be asked for it again.
+        /// Whether the request may be retried at another server of the site.
         let isForNeighbours: Bool
         let hasCondition: Bool
 
@@ -60,10 +60,11 @@ final class Apps {
 
     let history: History
     private var keyCount = 0
-    /// Which increments each counter was asked for: the n-th adds the n-th power of two, so the
-    /// value shows each of them, and how often.
+    /// The increments requested for each counter.
+    ///
+    /// The n-th adds 2ⁿ, so the value reveals which of them were applied.
     var increments: [Oracle.Cell: [Oracle.WriteID]] = [:]
-    /// What was done last, for a person who looks for a mistake.
+    /// Describes the latest request for verbose output.
     private(set) var narrated = ""
 
     init(history: History) { self.history = history }
@@ -72,7 +73,7 @@ final class Apps {
         Oracle.Cell(scope: scope.description, key: key.description)
     }
 
-    /// Everything that a store shows of the namespaces that apps use.
+    /// Reads every value in a store, except those of system namespaces.
     func everything(_ store: Store) throws -> [Oracle.Cell: [Oracle.WriteID]] {
         var all: [Oracle.Cell: [Oracle.WriteID]] = [:]
         for scope in try store.scopes() where !scope.namespace.hasPrefix("_") {
@@ -94,7 +95,7 @@ final class Apps {
 
     // MARK: Writing
 
-    /// What an app on a node would write; nil if it may not write there.
+    /// Generates a request, or returns nil if the node may not write or there is nothing to do.
     func request(
         _ node: SimulatedNode, _ store: Store, namespace: String,
         random: inout SeededGenerator
@@ -120,7 +121,7 @@ final class Apps {
             let cell = Self.cell(scope, key)
             let seen = shown[key] ?? self.shown(state, of: key, in: scope)[cell] ?? []
             if policy.merge == .log, !isFirst || state != nil { continue }
-            // There is nothing to delete: an app asks, and nothing comes of it.
+            // Deleting a missing key would write nothing.
             if kind == .delete, seen.isEmpty { continue }
             if isFirst { history.observe(cell, shows: seen, at: node) }
             narrated += "\(node.name) writes \(kind) of \(cell), having seen \(seen); "
@@ -154,7 +155,6 @@ final class Apps {
             hasCondition: writes.contains { $0.condition != .none })
     }
 
-    /// The same request with an idempotency key.
     func named(_ prepared: Prepared) -> Prepared {
         prepare(
             prepared.request.first.writes, prepared.parts, in: prepared.request.scope,
@@ -166,7 +166,7 @@ final class Apps {
     private func choose(
         _ merge: MergeKind, _ random: inout SeededGenerator
     ) throws -> (RecordKey, Record.Kind) {
-        // A log takes each key once; elsewhere few keys, so that writers meet.
+        // A log accepts each key only once. Registers use few keys, to provoke conflicts.
         let number = merge == .log ? random.next() % 1_000_000 : random.next() % 6
         let kind: Record.Kind = merge == .register && random.next() % 6 == 0 ? .delete : .put
         return (try RecordKey(merge == .log ? "w/\(number)" : "k/\(number)"), kind)
