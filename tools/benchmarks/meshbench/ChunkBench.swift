@@ -4,7 +4,7 @@ import Foundation
 import MeshContent
 import MeshCrypto
 
-/// What cutting a file and naming its chunks costs, beside naming alone, on one core.
+/// Compares content-defined chunking plus hashing with hashing alone, on one core.
 enum ChunkBench {
     static func run() throws -> [String: Any] {
         var bytes = [UInt8](repeating: 0, count: 256 << 20)

@@ -18,13 +18,14 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Very many servers in one process, each the only one of its site:
-/// `crowd DATA KEYS PORT COUNT [NAME]`.
+/// `crowd DATA KEYS PORT COUNT [NAME]` loads a central server with many single-server sites.
 ///
-/// Each has its own certificate, its own link and the real engine, and does on its link what an
-/// idle server does. They share one store, which holds what all of them would hold. DATA is a
-/// joined data directory, KEYS the folder of 'mesh create'. Says 'linked NUMBER'
-/// whenever that changes; whoever started it ends it. On SIGUSR1 every server sends orders.
+/// Each server has its own certificate, link and real engine, and behaves like an idle server. All
+/// run in this process and share one store. DATA is a joined data directory, and KEYS is the key
+/// directory from `mesh create`.
+///
+/// The process prints `linked NUMBER` whenever the number of links changes, and runs until it is
+/// killed. On SIGUSR1, every server writes one sales order.
 final class Crowd: Sendable {
     private enum Item: Sendable {
         case input(Int, Input)
@@ -34,7 +35,6 @@ final class Crowd: Sendable {
         case orders
     }
 
-    /// One server.
     private final class Member {
         var engine: Engine
         var connection: LinkConnection?
@@ -128,7 +128,6 @@ final class Crowd: Sendable {
         return Member(engine: engine, port: port, orders: orders)
     }
 
-    /// Runs until it is ended.
     func run(_ count: Int) async throws {
         let ticking = Task {
             while !Task.isCancelled {

@@ -6,7 +6,7 @@ import MeshMembership
 import MeshStore
 import MeshTrust
 
-/// What an operator waits for where the centre knows 10,000 servers, and whether apps wait too.
+/// Measures status requests at a centre that knows 10,000 servers, and their effect on clients.
 enum FleetBench {
     private static let servers = 10_000
     private static let perSite = 3
@@ -46,7 +46,7 @@ enum FleetBench {
             let times = try (0..<9).map { _ in try wait(for: (ctl, words)) }
             figures[name] = Measure.rounded(Measure.median(times))
         }
-        // An app reads while operators ask without a pause.
+        // Measure a client's latency while status requests run continuously.
         let asking = try launch(
             "/bin/sh", ["-c", "while curl -sfo /dev/null \(base)/v1/sites; do :; done"])
         let beside = try (0..<200).map { _ in try wait(for: curl("/livez")) }
@@ -74,16 +74,16 @@ enum FleetBench {
         return process
     }
 
-    /// Milliseconds that a command takes.
+    /// Runs a command, and returns its duration in milliseconds.
     private static func wait(for command: (program: String, words: [String])) throws -> Double {
         let start = ContinuousClock.now
         let process = try launch(command.program, command.words)
-        // 'waitUntilExit' looks only now and then.
+        // `waitUntilExit` polls, which is too coarse for timing.
         var status: siginfo_t = siginfo_t()
         waitid(P_PID, id_t(process.processIdentifier), &status, WEXITED | WNOWAIT)
         let (seconds, attoseconds) = (ContinuousClock.now - start).components
         process.waitUntilExit()
-        // 'sites' ends with 2 where one is dark, as all are here.
+        // `meshctl sites` exits with 2 if a site is offline, as all are here.
         guard [0, 2].contains(process.terminationStatus) else {
             throw CocoaError(.executableLoad)
         }

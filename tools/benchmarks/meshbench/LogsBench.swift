@@ -7,8 +7,9 @@ import MeshReplication
 import MeshRules
 import MeshStore
 
-/// What a comparison costs between two servers that hold many logs: every server of a chain has one in
-/// a scope, and one more for each of its lives.
+/// Measures the CPU time of an anti-entropy round between two servers that hold many logs.
+///
+/// A scope has one log for each server and writer generation, and a reboot starts a generation.
 enum LogsBench {
     static let logs = 30_000
     static let runs = 21
@@ -64,13 +65,12 @@ enum LogsBench {
         ]
     }
 
-    /// What the first store has written itself.
     private static func tails(_ store: Store) throws -> [[CommitsMessage]] {
         let scope = Scope(namespace: "stock", audience: .all)
         return [try store.streams.next(.tail(scope, store.author, after: 0)).messages]
     }
 
-    /// - Returns: milliseconds of this process's CPU, half for each side.
+    /// Runs one anti-entropy round, and returns the mean CPU milliseconds of the two sides.
     private static func compare(_ stores: (Store, Store), isInStep: Bool) throws -> Double {
         let salt = Salt(Sodium.random(32))
         var asking = SyncSession(role: .initiator, salt: salt) { _ in true }
@@ -85,7 +85,7 @@ enum LogsBench {
                 try asking.answer(try SyncTurn(decoding: answer.reply.encoded), $0)
             }
             if outcome.isInStep || outcome.reply.parts.isEmpty {
-                guard outcome.isInStep == isInStep else { fatalError("not as expected") }
+                guard outcome.isInStep == isInStep else { fatalError("unexpected sync result") }
                 return (cpu() - begin) / 2
             }
             turn = outcome.reply

@@ -3,9 +3,9 @@
 import MeshCore
 import MeshReplication
 
-/// The digests of a `Crowd`'s shared store, plus those of one server's orders.
+/// The Merkle trees of the store that a `Crowd` of servers shares, plus one server's own orders.
 ///
-/// Without them the centre would send the orders back in every comparison.
+/// Without them the centre would send the orders back in every anti-entropy round.
 struct OrderIndex: RecordIndex {
     let base: any RecordIndex
     let orders: OrderLog

@@ -4,7 +4,7 @@ import MeshCore
 import MeshCrypto
 import MeshReplication
 
-/// The orders of one server of a `Crowd`: 300 bytes each, in a commit of their own.
+/// Signs the sales orders of one server in the `Crowd` load generator: 300 bytes, one per commit.
 struct OrderLog {
     static let namespace = "orders"
 
@@ -12,7 +12,7 @@ struct OrderLog {
     private let key: SigningKey
     private let mesh: MeshID
     private(set) var last: CommitHeader?
-    /// The identities of all orders so far.
+    /// The record hashes of all orders so far.
     private(set) var ids: [Digest] = []
 
     init(site: String, key: SigningKey, mesh: MeshID) {

@@ -8,11 +8,12 @@ import MeshRules
 import MeshSQL
 import MeshStore
 
-/// Bytes and round trips to find what differs between two stores of a million records of eight authors.
+/// Measures the bytes and round trips that anti-entropy needs to find how two stores differ.
 ///
-/// Both stores are real and on disk; the turns are encoded and decoded as on a link (its frames and
-/// seals are not counted, as they are not in the figures of others). Scattered differences are records
-/// that one side has lost, half of them on each; tails are writes of both sides after a cut.
+/// Both stores are on disk, with a million records by eight authors. Messages are encoded as on a
+/// link, but framing and encryption are not counted, as in the figures of other systems.
+/// *Scattered* differences are lost records, half of them on each side. *Tails* are the writes of
+/// both sides during a network partition.
 enum ReconcileBench {
     static let authors = 8
     static let perAuthor = 125_000
@@ -95,7 +96,7 @@ enum ReconcileBench {
         try FileManager.default.copyItem(atPath: from, toPath: to)
     }
 
-    /// New keys and overwritten old ones in equal parts.
+    /// Writes `count` records, half to new keys and half to existing ones.
     private static func writeTail(_ bed: Bed, _ store: Store, _ count: Int, _ side: String)
         async throws
     {
@@ -127,7 +128,7 @@ enum ReconcileBench {
         for (side, store, path) in [(0, stores.0, paths.0), (1, stores.1, paths.1)] {
             let part = dots.indices.filter { $0 % 2 == side }.map { dots[$0] }
             try rot(part, path)
-            // The scrub finds them, and has them taken out.
+            // The scrub finds and removes the corrupt records.
             var place = ScrubCursor.beginning
             repeat { place = try store.scrubber.step(after: place).next } while place != .beginning
             store.settle()
@@ -135,7 +136,7 @@ enum ReconcileBench {
         }
     }
 
-    /// Spoils records on disk, under the store's nose.
+    /// Corrupts records through a second database connection, bypassing the store.
     private static func rot(_ dots: [Dot], _ path: String) throws {
         let database = try DatabasePool(path: path)
         try database.change { db in
@@ -183,7 +184,7 @@ enum ReconcileBench {
         return (bytes, trips)
     }
 
-    /// Differences that a session's streams name: a tail is one, a dot is one.
+    /// Counts the differences that a session found: one for each log tail or single record.
     private static func size(_ streams: [StreamRequest]) -> Int {
         streams.reduce(0) { sum, stream in
             guard case .dots(_, _, let entries) = stream else { return sum + 1 }

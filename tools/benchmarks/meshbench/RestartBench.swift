@@ -8,10 +8,11 @@ import MeshRules
 import MeshStore
 import MeshTrust
 
-/// What a server carries whose machine was switched on very often: it writes in another life each
-/// time.
+/// Measures how CPU time, file size and message size grow with the number of reboots.
+///
+/// Each reboot starts a writer generation, which adds a log to every scope that the server writes.
 enum RestartBench {
-    /// A shop that is switched on every morning, after a day, a quarter, a year and five years.
+    /// The reboot counts to measure: a day, a quarter, a year and five years of daily reboots.
     private static let marks = [1, 90, 365, 2000]
     private static let writes = 50
     private static let left = Scope(namespace: "left", audience: .all)
@@ -40,7 +41,8 @@ enum RestartBench {
             let later = (Measure.cpuSeconds() - begin - first) / Double(writes)
             let before = Measure.cpuSeconds()
             for round in 0..<writes {
-                // Each time for another follower: what one was told is remembered until a change.
+                // Use a new consumer each time, because its bookmark is cached until the next
+                // write.
                 _ = try store.bookmarks.make(
                     at: store.lastPosition, of: "\(round)", since: store.damageMet
                 ) { $0 == Bed.scope }
@@ -64,14 +66,14 @@ enum RestartBench {
         return figures
     }
 
-    /// What another server is sent of the present life.
+    /// The size of the messages that replicate the current writer generation to a peer.
     private static func told(_ store: Store, _ scope: Scope) throws -> Int {
         try store.streams.next(.tail(scope, store.author, after: 0)).messages.reduce(0) {
             $0 + $1.encoded.count
         }
     }
 
-    /// One price, and one piece less.
+    /// Updates a price and decrements a stock counter.
     private static func write(_ store: Store, _ start: Int) async throws {
         let price = Write(.put, try RecordKey("tea"), body: Array("\(start)".utf8))
         _ = try await store.write(WriteRequest(scope: Bed.scope, writes: [price]))

@@ -6,7 +6,7 @@ import MeshStore
 import MeshTrust
 import MeshCrypto
 
-/// How long the real program takes to be ready with a million records, and what it costs at rest.
+/// Measures the startup time of `meshd` with a million records, and its resource use when idle.
 enum StartBench {
     static func run(program: String) async throws -> [String: Any] {
         let bed = try Bed()
@@ -37,7 +37,7 @@ enum StartBench {
         ]
     }
 
-    /// Residence and processor time of a node that does nothing, over half a minute.
+    /// Measures the resident memory and CPU use of an idle server over 30 seconds.
     static func idle(program: String) throws -> [String: Any] {
         let bed = try Bed()
         defer { bed.remove() }
@@ -67,59 +67,5 @@ enum StartBench {
             ticket: ticket, seeds: [])
         _ = try DataDirectory(data).join(file)
         return try DataDirectory(data).identity()
-    }
-}
-
-/// A meshd of its own, on loopback only.
-final class Running {
-    private let process = Process()
-    private(set) var readyAfter = 0.0
-    private(set) var bytesRead = 0
-
-    init(_ program: String, _ data: String) throws {
-        process.executableURL = URL(fileURLWithPath: program)
-        process.arguments = [
-            "--data", data, "--mesh-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:17399",
-            "--discovery-interfaces", "lo",
-        ]
-        let pipe = Pipe()
-        process.standardError = pipe
-        let start = ContinuousClock.now
-        try process.run()
-        var text = ""
-        while !text.contains("meshd: ready") {
-            let data = pipe.fileHandleForReading.availableData
-            guard !data.isEmpty else { fatalError("meshd ended: \(text)") }
-            text += String(decoding: data, as: UTF8.self)
-        }
-        let (seconds, attoseconds) = (ContinuousClock.now - start).components
-        readyAfter = Double(seconds) + Double(attoseconds) / 1e18
-        bytesRead = field("io", "rchar:")
-        pipe.fileHandleForReading.readabilityHandler = { _ = $0.availableData }
-    }
-
-    private func field(_ file: String, _ name: String) -> Int {
-        let path = "/proc/\(process.processIdentifier)/\(file)"
-        let text = (try? String(contentsOfFile: path, encoding: .utf8)) ?? ""
-        let line = text.split(separator: "\n").first { $0.hasPrefix(name) }
-        return line.flatMap { Int($0.split(whereSeparator: { $0 == " " || $0 == "\t" })[1]) } ?? 0
-    }
-
-    var residentBytes: Int { field("status", "VmRSS:") * 1024 }
-
-    var processorSeconds: Double {
-        let path = "/proc/\(process.processIdentifier)/stat"
-        let text = (try? String(contentsOfFile: path, encoding: .utf8)) ?? ""
-        let fields = text.split(separator: ")").last?.split(separator: " ") ?? []
-        guard fields.count > 12, let user = Double(fields[11]), let system = Double(fields[12])
-        else {
-            return 0
-        }
-        return (user + system) / Double(sysconf(Int32(_SC_CLK_TCK)))
-    }
-
-    func stop() {
-        process.terminate()
-        process.waitUntilExit()
     }
 }

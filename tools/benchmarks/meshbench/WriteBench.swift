@@ -10,7 +10,7 @@ import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// How fast apps' writes become durable, beside SQLite alone with the same rows.
+/// Measures the throughput of durable writes, compared with plain SQLite storing the same rows.
 enum WriteBench {
     static let runs = 5
 
@@ -57,7 +57,7 @@ enum WriteBench {
         return result
     }
 
-    /// A store that knows the namespace.
+    /// Creates a store in which the benchmark's namespace is defined.
     private static func store(
         _ bed: Bed, _ name: String, seal: StorageSeal? = nil
     ) async throws -> Store {
@@ -129,60 +129,5 @@ enum WriteBench {
                 }
             }
         }
-    }
-}
-
-/// How fast a node verifies and stores what a peer sends.
-enum ApplyBench {
-    static let count = 100_000
-    static let runs = 5
-
-    static func run() async throws -> [String: Any] {
-        let bed = try Bed()
-        defer { bed.remove() }
-        let author = bed.identity("w")
-        let messages = try bed.log(author, "w", count: count, bytes: 300, perCommit: 256)
-            .map { try CommitsMessage(decoding: $0.encoded) }
-        var rates: [Double] = []
-        var ratios: [Double] = []
-        for run in 0..<runs {
-            let store = try bed.store("\(bed.directory)/s\(run)", bed.identity("a"))
-            try store.certificates.add(author.certificate)
-            _ = try await store.ingest([try bed.policy(author)])
-            let seconds = try await Measure.seconds {
-                for start in stride(from: 0, to: messages.count, by: 8) {
-                    let part = Array(messages[start..<min(start + 8, messages.count)])
-                    for outcome in try await store.ingest(part) where outcome.refusal != nil {
-                        fatalError("refused")
-                    }
-                }
-            }
-            guard store.statistics.counts.ingested == count + 1 else {
-                fatalError("records are missing")
-            }
-            store.close()
-            let each = await verifyEach(author.nodeKey, bed)
-            rates.append(Double(count) / seconds)
-            ratios.append(Double(count) / seconds / each)
-        }
-        return [
-            "records_per_s": Measure.rounded(Measure.median(rates)),
-            "ratio_to_a_signature_each": Measure.rounded(Measure.median(ratios)),
-        ]
-    }
-
-    /// Records a second if each had a signature of its own, and nothing had to be stored.
-    private static func verifyEach(_ key: SigningKey, _ bed: Bed) async -> Double {
-        let body = [UInt8](repeating: 7, count: 360)
-        let signature = key.sign(body, for: .record, in: bed.root.meshID)
-        let seconds = await Measure.seconds {
-            for _ in 0..<5000 {
-                guard key.publicKey.verify(signature, of: body, for: .record, in: bed.root.meshID)
-                else {
-                    fatalError("a good signature must verify")
-                }
-            }
-        }
-        return 5000 / seconds
     }
 }

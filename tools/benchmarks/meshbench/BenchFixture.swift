@@ -8,7 +8,7 @@ import MeshSQLite
 import MeshStore
 import MeshTrust
 
-/// A mesh made for a benchmark: real keys, real certificates, real stores on disk.
+/// Creates the keys, certificates, on-disk stores and signed commits that a benchmark needs.
 struct Bed {
     let root: RootDocument
     let secret: MeshSecret
@@ -62,14 +62,13 @@ struct Bed {
         }
     }
 
-    /// A namespace's policy as an operator signs it.
     func document(_ namespace: String) -> [UInt8] {
         PolicyDocument(
             of: namespace, Self.policy, created: 1, key: enrol, mesh: root.meshID
         ).encoded
     }
 
-    /// The policy of the benchmark's namespace, as a message of its author.
+    /// Returns a commit by `author` that defines the benchmark's namespace.
     func policy(_ author: DataDirectory.Identity) throws -> CommitsMessage {
         let record = Record(
             kind: .put, stamp: HybridTime(1), key: try NamespacePolicy.key(of: scope.namespace),
