@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The kind of an input, judged by its first bytes.
+/// The kind of an input, detected from its first bytes.
 package enum FileFormat: Equatable {
     case text, gzip, zip
     /// A format that is recognised but not read, named with its article.

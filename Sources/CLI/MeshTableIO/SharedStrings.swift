@@ -31,7 +31,6 @@ final class SharedStrings {
         }
     }
 
-    /// Nil if there is no such string.
     func text(at index: Int) throws -> Bytes? {
         guard ends.indices.contains(index) else { return nil }
         let (start, end) = (index == 0 ? 0 : Int(ends[index - 1]), Int(ends[index]))

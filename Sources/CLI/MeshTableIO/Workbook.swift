@@ -18,7 +18,6 @@ final class Workbook {
     let archive: ZipArchive
     let strings: SharedStrings
     private(set) var sheets: [Sheet] = []
-    /// The format of each cell style.
     private var formats: [CellFormat] = []
     private let general = CellFormat(builtIn: 0)
     private(set) var uses1904 = false

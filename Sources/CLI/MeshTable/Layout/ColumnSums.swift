@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The running sum of each column, by which a total is told from a product called Total.
+/// The running sum of each column, which distinguishes a row of totals from a product called Total.
 ///
 /// The decimal mark is not yet known, so each sum is kept for both marks. Sums are approximate
 /// and are never stored.
 struct ColumnSums {
+    /// A value parsed with a decimal point, and with a decimal comma.
     private typealias Readings = SIMD2<Double>
 
     private var earlier: [Readings]

@@ -8,7 +8,7 @@ package enum SummaryRows: String, CaseIterable, Sendable {
     case skip
 }
 
-/// Tells data from the repeated headers, totals and notes below a table's header.
+/// Distinguishes data from the repeated headers, totals and notes below a table's header.
 struct RowClassifier {
     enum Verdict {
         case read(warning: String?, isTotalIfLast: Bool = false)
@@ -145,7 +145,7 @@ struct RowClassifier {
         let hasGaps = row.filledCount < header.columns.count
         if isLabelled, values.allSatisfy({ Self.isUncalculated(row, at: $0) }) { return .certain }
         let sumCount = values.count { sums.isSum(row[$0], at: $0) }
-        // A row of totals may also hold averages. One row above is too few to tell by.
+        // A row of totals may also hold averages. Matching a single row above proves nothing.
         let addsUp = sumCount >= (hasGaps ? 1 : values.count) && sums.rowCount > 1
         guard isRecord else {
             let lacksKey = header.keyIndexes.allSatisfy { row[$0].isEmpty }

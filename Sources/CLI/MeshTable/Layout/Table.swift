@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A table whose header has been found. Its rows can be read any number of times.
+/// A CSV, TSV or spreadsheet table whose header has been found.
+///
+/// `detect` finds the header in a sample, `DataRows` skips the rows that are not data, and
+/// `TableRecords` converts the rest. Rows are streamed, and can be read any number of times.
 package struct Table {
     package let header: Header
     private let candidate: TableCandidate

@@ -39,7 +39,7 @@ package protocol RecordReader: AnyObject {
     func next() throws -> ImportRecord?
 }
 
-/// What to make of each row.
+/// How rows are converted to records.
 package struct RecordOptions {
     /// The columns whose values, joined with `/`, form the key.
     package var key: [String]
@@ -47,9 +47,8 @@ package struct RecordOptions {
     package var lowercasesNames = false
     /// Whether rows are counter values instead of objects.
     package var isCounter = false
-    /// The column that holds a counter's value.
     package var counterColumn: String?
-    /// The seconds until an exported record's `expires`; nil if that is no time.
+    /// Returns the seconds until an exported record's `expires`, or nil if it cannot be parsed.
     package var secondsUntil: @Sendable (String) -> Int? = { _ in nil }
 
     package init(key: [String]) { self.key = key }

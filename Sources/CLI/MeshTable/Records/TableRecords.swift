@@ -5,7 +5,6 @@
 /// If any column may get a type, the table is read twice, so that a late row cannot contradict a
 /// guess. Otherwise the columns are profiled while they are read, for the warnings.
 package final class TableRecords: RecordReader {
-    /// The field names.
     package let names: [String]
     package private(set) var types: [ColumnType]
 

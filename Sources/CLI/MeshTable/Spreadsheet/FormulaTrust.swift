@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Decides whether the results that were saved with a sheet's formulas can be believed.
+/// Decides whether the results that were saved with a sheet's formulas can be trusted.
 ///
 /// A library that cannot calculate saves no result or 0, and asks the next reader to calculate.
 /// Its caller may supply real results, so 0 counts as a placeholder only if there is no other.

@@ -31,7 +31,6 @@ package struct JSONObject {
 
     package subscript(name: String) -> [UInt8]? { members.first { $0.name == name }?.value }
 
-    /// The member's text, if it is a string.
     package func string(_ name: String) -> String? {
         guard let value = self[name], var json = try? StrictJSON(value) else { return nil }
         return try? json.text()

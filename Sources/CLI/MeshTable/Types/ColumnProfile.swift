@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What the cells of one column look like, in constant space.
+/// Statistics about the cells of one column, collected in constant space for type inference.
 struct ColumnProfile {
     /// A cell to quote in a message.
     struct Example {
@@ -35,7 +35,7 @@ struct ColumnProfile {
     private var doubts = Doubt.allCases.map { _ in Tally() }
     /// The first distinct values that fit no type.
     private var words: [[UInt8]] = []
-    /// How many cells hold one of `words`.
+    /// How many cells hold one of `placeholderValues`.
     private var wordCount = 0
 
     private(set) var booleans = 0
@@ -59,7 +59,7 @@ struct ColumnProfile {
     /// Values such as `4.00638E+12`, which is how a spreadsheet shows a barcode.
     private(set) var shortenedCodes = Tally()
 
-    /// Numbers that may be the days by which a spreadsheet counts dates.
+    /// Numbers that may be a spreadsheet's serial dates.
     private(set) var serialDays = Tally()
     private(set) var dates = 0
     /// The orders in which all dates are valid.
@@ -78,7 +78,7 @@ struct ColumnProfile {
     /// Whether `count` cells are at least half of the column, not counting its placeholders.
     func isMostly(_ count: Int) -> Bool { count > 0 && 2 * count >= filled - placeholders }
 
-    /// The first doubt that nothing settles.
+    /// The first ambiguity that neither the other cells nor the column's name resolves.
     func openDoubt(hint: NameHint?) -> Doubt? {
         Doubt.allCases.first { self[$0].count > 0 && !$0.isSettled(by: self, hint: hint) }
     }

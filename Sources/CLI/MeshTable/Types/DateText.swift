@@ -111,8 +111,9 @@ struct DateText {
         return isVersion || !((1900...2100).contains(year.value) || year.value == 9999)
     }
 
-    /// The date, given the order of those that do not show their own. A two-digit year is in
-    /// 1969 to 2068.
+    /// Returns the date, using `order` unless the text determines its own.
+    ///
+    /// A two-digit year is in 1969 to 2068.
     func date(in order: DateOrder) -> CalendarDate? {
         var order = parts[0].digits == 4 ? .ymd : order
         if namedPart == 0 { order = .mdy }

@@ -47,7 +47,7 @@ struct NumberText {
             || (fraction.count > 1 && fraction.first == 0x30)
     }
 
-    /// What else the text may be, given the characters that its number does not keep.
+    /// Why the text may not be a number, judging by the characters that conversion would drop.
     var doubt: Doubt? {
         guard currency == nil else { return nil }
         if whole.count > 1, whole.first == 0x30 { return hasFraction ? .separatedCode : .code }
@@ -64,7 +64,6 @@ struct NumberText {
             ? .groups : nil
     }
 
-    /// The value, if it is a whole number.
     var integer: Int64? {
         guard exponent.isEmpty, fraction.allSatisfy({ $0 == 0x30 }) else { return nil }
         return Int64((isNegative ? "-0" : "0") + whole.string)

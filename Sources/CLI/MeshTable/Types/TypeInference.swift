@@ -2,8 +2,8 @@
 
 /// Decides the type of each column from all of its cells.
 ///
-/// A column is converted only if every cell fits one type, in one notation, with no open `Doubt`.
-/// One that comes close stays text, with a warning that names the flag that decides.
+/// A column is converted only if every cell fits one type, in one notation, with no unresolved
+/// `Ambiguity`. A near miss stays text, with a warning that names the flag to override this.
 struct TypeInference {
     /// A type, and what the user should know about it.
     struct Verdict {
@@ -55,7 +55,7 @@ struct TypeInference {
         return verdict
     }
 
-    /// What a spreadsheet seems to have done to the values before they reached the file.
+    /// Returns a warning if a spreadsheet seems to have altered the values before the export.
     static func damage(in column: ColumnProfile) -> String? {
         if let example = column.shortenedCodes.first {
             return

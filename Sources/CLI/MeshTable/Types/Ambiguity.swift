@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A second reading of a cell that fits a type, under which converting it would lose something.
+/// A reason why a cell that parses as a number, date or boolean may really be text.
 ///
-/// One doubt that the rest of the column does not settle keeps the whole column as text.
+/// Converting such a cell would lose information, so one ambiguity that the rest of the column does
+/// not resolve keeps the whole column as text.
 enum Doubt: Int, CaseIterable {
     /// `00417`, `4006381333931`, `+34612345678`
     case code
@@ -21,7 +22,7 @@ enum Doubt: Int, CaseIterable {
     /// `NO`, `Y`, `faux`
     case word
 
-    /// The other reading, to follow "may be".
+    /// The other interpretation, worded to follow "may be" in a warning.
     var reading: String {
         switch self {
         case .code, .exponent: "a code"
@@ -33,7 +34,7 @@ enum Doubt: Int, CaseIterable {
         }
     }
 
-    /// Whether the column's other cells or its name rule out the other reading.
+    /// Whether the column's other cells or its name rule out the other interpretation.
     func isSettled(by column: ColumnProfile, hint: NameHint?) -> Bool {
         let isAmount = hint == .amount || column.hasClearAmount
         let isInEveryCell = column[self].count == column.filled
