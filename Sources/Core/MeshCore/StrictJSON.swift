@@ -30,6 +30,16 @@ package struct StrictJSON {
         try scanner.end()
     }
 
+    /// Splits an object into its members, in order, with each value's bytes unchanged.
+    package static func members(of bytes: [UInt8]) throws(Failure) -> [(String, [UInt8])] {
+        var json = try StrictJSON(bytes)
+        var seen: Members = try json.beginObject()
+        var members: [(String, [UInt8])] = []
+        while let name = try json.nextMember(&seen) { members.append((name, try json.raw())) }
+        try json.end()
+        return members
+    }
+
     /// Throws unless the bytes are valid UTF-8.
     package init(_ bytes: [UInt8]) throws(Failure) {
         guard bytes.withUnsafeBufferPointer({ Self.isUTF8($0) }) else {

@@ -5,13 +5,10 @@ internal import MeshQuery
 
 /// The members of a JSON object, each as the bytes in which it was written.
 struct JSONObject {
-    private(set) var members: [String: [UInt8]] = [:]
+    let members: [String: [UInt8]]
 
     init(_ bytes: [UInt8]) throws(StrictJSON.Failure) {
-        var json = try StrictJSON(bytes)
-        var names = try json.beginObject()
-        while let name = try json.nextMember(&names) { members[name] = try json.raw() }
-        try json.end()
+        members = Dictionary(try StrictJSON.members(of: bytes)) { _, last in last }
     }
 
     /// Returns nil for a field that is missing or null.

@@ -12,16 +12,12 @@ package struct JSONObject {
     package let line: Int
     package let text: [UInt8]
     /// The top-level members, with their values as JSON.
-    package private(set) var members: [(name: String, value: [UInt8])] = []
+    package let members: [(name: String, value: [UInt8])]
 
     package init(_ text: [UInt8], line: Int) throws(TableError) {
         self.line = line
         self.text = text
-        do throws(StrictJSON.Failure) {
-            var json = try StrictJSON(text)
-            var seen = try json.beginObject()
-            while let name = try json.nextMember(&seen) { members.append((name, try json.raw())) }
-        } catch {
+        do { members = try StrictJSON.members(of: text) } catch {
             guard !error.reason.hasPrefix("nested") else {
                 throw TableError(Self.tooDeep, line: line, isLimit: true)
             }

@@ -8,14 +8,7 @@ package enum FieldObject {
 
     /// - Throws: If the text is not a valid JSON object.
     package static func members(of text: [UInt8]) throws(StrictJSON.Failure) -> [Member] {
-        var json = try StrictJSON(text)
-        var seen = try json.beginObject()
-        var members: [Member] = []
-        while let name = try json.nextMember(&seen) {
-            members.append((Array(name.utf8), try json.raw()))
-        }
-        try json.end()
-        return members
+        try StrictJSON.members(of: text).map { name, value in (Array(name.utf8), value) }
     }
 
     package static func encode(_ members: [Member]) -> [UInt8] {
