@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshBasics
 import MeshBridgeCore
 import MeshClient
 import MeshHTTPServer
@@ -53,50 +54,51 @@ struct MetricsPage: RequestHandler {
     private var text: String {
         let readings = monitors.all.map(\.reading)
         func family(
-            _ name: String, help: String, samples: (Monitor.Reading) -> [(String, String)]
+            _ name: String, help: String, samples: (Monitor.Reading) -> [Metric.Sample]
         ) -> String {
-            let type = name.hasSuffix("_total") ? "counter" : "gauge"
-            var text = "# HELP meshbridge_\(name) \(help)\n# TYPE meshbridge_\(name) \(type)\n"
+            var all: [Metric.Sample] = []
             for reading in readings {
                 let status = reading.status
-                let labels =
-                    #"connector="\#(status.connector)",direction="\#(status.direction)",type="\#(status.type)""#
-                for (more, value) in samples(reading) {
-                    text += "meshbridge_\(name){\(labels)\(more)} \(value)\n"
+                let labels: [Metric.Label] = [
+                    ("connector", status.connector), ("direction", "\(status.direction)"),
+                    ("type", "\(status.type)"),
+                ]
+                for var sample in samples(reading) {
+                    sample.labels = labels + sample.labels
+                    all.append(sample)
                 }
             }
-            return text
+            let kind: Metric.Kind = name.hasSuffix("_total") ? .counter : .gauge
+            return Metric(name, kind, help: help, samples: all).text(prefix: "meshbridge_")
         }
         return [
             family("state", help: "1 for the connector's current state.") { reading in
                 ConnectorStatus.State.allCases.map {
-                    (#",state="\#($0)""#, reading.status.state == $0 ? "1" : "0")
+                    .init(reading.status.state == $0 ? 1 : 0, ("state", "\($0)"))
                 }
             },
-            family("events_total", help: "Events or messages handled.") { [("", "\($0.events)")] },
-            family("failures_total", help: "Failed attempts.") { [("", "\($0.failures)")] },
+            family("events_total", help: "Events or messages handled.") { [.init($0.events)] },
+            family("failures_total", help: "Failed attempts.") { [.init($0.failures)] },
             family("lag_events", help: "Events or messages waiting.") {
-                [("", "\($0.status.lagEvents)")]
+                [.init($0.status.lagEvents)]
             },
             family("lag_seconds", help: "Age of the oldest that is waiting.") {
-                [("", "\($0.status.lagSeconds)")]
+                [.init($0.status.lagSeconds)]
             },
-            family("dead_letters", help: "Dead letters stored.") {
-                [("", "\($0.status.deadLetters)")]
-            },
+            family("dead_letters", help: "Dead letters stored.") { [.init($0.status.deadLetters)] },
             family("problem", help: "1 if it needs attention.", samples: Self.problems),
             family("retained_bytes", help: "WAL that the replication slot retains.") { reading in
-                reading.status.retainedBytes.map { [("", "\($0)")] } ?? []
+                reading.status.retainedBytes.map { [.init($0)] } ?? []
             },
         ].joined()
     }
 
-    private static func problems(_ reading: Monitor.Reading) -> [(String, String)] {
+    private static func problems(_ reading: Monitor.Reading) -> [Metric.Sample] {
         let kinds = reading.status.problems(among: reading.site, nowMs: WallClock.milliseconds)
             .map(\.kind)
         // A process that serves its metrics is neither stopped nor stale.
         return ConnectorProblem.Kind.allCases.filter { $0 != .stopped && $0 != .stale }.map {
-            (#",kind="\#($0.rawValue)""#, kinds.contains($0) ? "1" : "0")
+            .init(kinds.contains($0) ? 1 : 0, ("kind", $0.rawValue))
         }
     }
 }

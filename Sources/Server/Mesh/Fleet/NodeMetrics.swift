@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshAPI
+package import MeshBasics
 internal import MeshCore
 internal import MeshEngine
 internal import MeshHealth
@@ -10,45 +11,7 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// A family of samples, independent of any exposition format.
-package struct Metric: Sendable {
-    /// How its values behave over time.
-    package enum Kind: String, Sendable {
-        case gauge, counter, histogram
-    }
-
-    /// One value.
-    package struct Sample: Sendable {
-        /// The value in decimal notation, which keeps 64-bit counters exact.
-        package let value: String
-        /// What distinguishes it from the other samples.
-        package let label: (name: String, value: String)?
-        /// `_bucket`, `_sum` or `_count` in a histogram.
-        package let suffix: String
-
-        /// Creates a sample.
-        package init(
-            _ value: some Numeric, _ label: (name: String, value: String)? = nil,
-            suffix: String = ""
-        ) {
-            (self.value, self.label, self.suffix) = ("\(value)", label, suffix)
-        }
-    }
-
-    /// The name, without the prefix `mesh_`.
-    package let name: String
-    /// How its values behave over time.
-    package let kind: Kind
-    /// One sentence for people.
-    package let help: String
-    /// Empty where the value is not known.
-    package let samples: [Sample]
-
-    /// Creates a family.
-    package init(_ name: String, _ kind: Kind, help: String, samples: [Sample]) {
-        (self.name, self.kind, self.help, self.samples) = (name, kind, help, samples)
-    }
-
+extension Metric {
     fileprivate static func gauge<Value: Numeric>(
         _ name: String, _ help: String, value: Value?
     ) -> Metric {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshBasics
 internal import MeshCore
 internal import MeshIndex
 internal import MeshQuery

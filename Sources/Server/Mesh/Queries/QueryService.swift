@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import MeshAPI
+package import MeshBasics
 internal import MeshCore
 internal import MeshIndex
 package import MeshQuery

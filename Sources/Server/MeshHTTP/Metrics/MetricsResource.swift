@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Mesh
+internal import MeshBasics
 internal import MeshHTTPServer
 internal import NIOHTTP1
 
@@ -12,31 +13,8 @@ struct MetricsResource: Sendable {
 
     func scrape() async throws -> Response {
         let metrics = try await fleet.metrics() + queries.metrics + meter.metrics
-        return .plain(metrics.map(Self.text).joined(), type: "text/plain; version=0.0.4")
-    }
-
-    private static func text(of metric: Metric) -> String {
-        let name = "mesh_\(metric.name)"
-        var lines = ["# HELP \(name) \(metric.help)\n# TYPE \(name) \(metric.kind.rawValue)\n"]
-        for sample in metric.samples {
-            let label = sample.label.map { "{\($0.name)=\"\(escape($0.value))\"}" } ?? ""
-            lines.append("\(name)\(sample.suffix)\(label) \(sample.value)\n")
-        }
-        return lines.joined()
-    }
-
-    /// A label value may come from another server.
-    private static func escape(_ text: String) -> String {
-        var escaped = ""
-        for character in text {
-            switch character {
-            case "\\": escaped += "\\\\"
-            case "\"": escaped += "\\\""
-            case "\n", "\r\n": escaped += "\\n"
-            default: escaped.append(character)
-            }
-        }
-        return escaped
+        let text: String = metrics.map { $0.text(prefix: "mesh_") }.joined()
+        return .plain(text, type: "text/plain; version=0.0.4")
     }
 }
 

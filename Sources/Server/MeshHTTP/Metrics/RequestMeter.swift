@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Mesh
+internal import MeshBasics
 internal import NIOCore
 internal import NIOHTTP1
 internal import Synchronization
