@@ -1,103 +1,67 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
-internal import MeshCrypto
 package import MeshTrust
 
-/// Moves releases between linked servers: who has what, whom to ask for what, and what to answer.
+/// Transfers releases between linked servers, as the article `ContentProtocol` specifies.
 ///
-/// A value: links, messages and the time come in, effects go out; disks are behind `ContentShelf`.
-/// Every chunk is checked against its name before it is kept. Servers of the own site are asked
-/// first; of another site only what no neighbour has. So one copy crosses the WAN, through the
-/// gateway, which alone is linked with other sites. Specified in the article `ContentProtocol`.
+/// This state machine takes links, messages and the time, and emits effects. `ContentSeeder`
+/// answers requests and `RequestScheduler` makes them. Every chunk is checked against its hash
+/// before it is stored. Peers of the same site ("near") are preferred to others ("far"), so one
+/// copy crosses the WAN, through the gateway.
 package struct ContentExchange: Sendable {
-    /// What is to be done.
+    /// An action for the host. The numbers identify links.
     package enum Effect: Sendable {
-        /// Send a message on a link.
         case send(UInt64, ContentMessage)
-        /// A release's manifest has come; the shelf is to make room and `began` to be called.
+        /// A manifest has arrived. The host reserves space for the release and calls `began`.
         case manifest(Digest, [UInt8])
-        /// All chunks of a release are here.
+        /// All chunks of a release are stored.
         case complete(Digest)
-        /// What came cannot be kept on this disk.
+        /// A chunk of a release could not be stored.
         case unwritable(Digest)
-        /// A peer broke the protocol: close its link, with the reason.
+        /// The peer broke the protocol, for the given reason.
         case close(UInt64, String)
-    }
-
-    struct Asked {
-        let manifest: Digest
-        let wanted: ContentMessage.Wanted
-        let places: [Int]
-        let base: [Int]
-        let byteCount: Int
-        let at: Instant
     }
 
     struct Peer {
         var certificate: Certificate
         let isNear: Bool
-        /// What it told of each manifest; nil for all of it.
-        var offers: [Digest: Places?] = [:]
-        var asked: [UInt32: Asked] = [:]
-        var inFlight = 0
-        var window: Int
-        var fastest: Duration?
-        var strikes: [Digest: Int] = [:]
-        /// What it had not when it was asked, until it may be asked again; -1 for the manifest.
-        var lacks: [Digest: Set<Int>] = [:]
-        var lacksUntil: Instant?
-        /// Its answers are late: others need not wait for it.
-        var isSlow = false
-        /// When a transfer on its link last advanced.
-        var lastProgress: Instant?
+        var inventory: PeerInventory = PeerInventory()
+        var window: RequestWindow
+        /// Whether a request has timed out since its last response with chunks.
+        var isSlow: Bool = false
     }
 
-    struct Held {
-        let audience: Audience
-        var isWhole: Bool
-    }
-
-    let tuning: ContentTuning
-    var peers: [UInt64: Peer] = [:]
-    var fetches: [Digest: Fetch] = [:]
-    var held: [Digest: Held] = [:]
-    var nextRequest: UInt32 = 1
-    var nextTell: Instant
-    var effects: [Effect] = []
-    /// What was refused, late or over a limit.
-    package internal(set) var counters = Counters<ContentEvent>()
-    /// Bytes of chunks that came from other sites, and from this one.
-    package internal(set) var farBytes: UInt64 = 0
-    package internal(set) var nearBytes: UInt64 = 0
-    /// Most offers of one peer that are kept, and most parts of what is not wanted yet.
-    let offersMax = 1024
-    let offersUnknownMax = 16
-    /// Bytes a second that may come from other sites; nil for any. And whether now is the time.
+    /// The rate limit for chunks from other sites.
     package var farBytesPerSecond: Int?
-    package var isFarOpen = true
-    var farBudget = 0
-    var farFilled: Instant
+    /// Whether the download hours allow requesting chunks from other sites now.
+    package var isFarOpen: Bool = true
+    package private(set) var counters: Counters<ContentEvent> = Counters()
+    /// The bytes received from other sites, and from this one.
+    package private(set) var farBytes: UInt64 = 0
+    package private(set) var nearBytes: UInt64 = 0
 
-    /// Begins with nobody and nothing.
+    private let tuning: ContentTuning
+    private(set) var peers: [UInt64: Peer] = [:]
+    private var fetches: [Digest: Fetch] = [:]
+    private var seeder: ContentSeeder = ContentSeeder()
+    private var scheduler: RequestScheduler
+    private var nextAnnouncement: Instant
+    private var effects: [Effect] = []
+
     package init(tuning: ContentTuning = ContentTuning(), now: Instant) {
         self.tuning = tuning
-        nextTell = now
-        farFilled = now
+        scheduler = RequestScheduler(tuning: tuning, now: now)
+        nextAnnouncement = now
     }
 
-    mutating func count(_ event: ContentEvent) { counters.add(event) }
+    /// Returns the effects since the last call, in order.
+    package mutating func takeEffects() -> [Effect] { exchange(&effects, with: []) }
 
-    /// What is to be done since this was last asked, in order.
-    package mutating func takeEffects() -> [Effect] {
-        defer { effects = [] }
-        return effects
-    }
-
-    /// Whether nothing is wanted.
+    /// Whether no release is being downloaded.
     package var isIdle: Bool { fetches.isEmpty }
 
-    /// How far a fetch is: bytes here, and the fetch's manifest if it has come.
+    /// `chunksMissing` is `Int.max` until the manifest has arrived.
     package func progress(_ manifest: Digest) -> (bytes: UInt64, chunksMissing: Int)? {
         fetches[manifest].map { ($0.bytesHere, $0.layout == nil ? .max : $0.missing) }
     }
@@ -107,249 +71,305 @@ package struct ContentExchange: Sendable {
         isFarOpen ? fetches.mapValues { $0.bytesHere &+ UInt64($0.manifestBytes.count) } : [:]
     }
 
-    /// Places of a release that are not here, in order.
+    /// The indices of the chunks that a download still needs, in order.
     package func missing(_ manifest: Digest) -> [Range<Int>] {
         guard let fetch = fetches[manifest] else { return [] }
         return fetch.chunks.indices.filter { fetch.chunks[$0] != .here }.ranges
     }
 
-    /// Chunks of a release that are missing and that no linked server has, so far as they told;
-    /// none while anything of it is on its way.
+    /// The missing chunks that no peer can supply; empty while a request is outstanding.
     package func unfound(_ manifest: Digest) -> [Digest] {
         guard let fetch = fetches[manifest], let layout = fetch.layout,
             !fetch.chunks.contains(.asked)
         else { return [] }
-        let sources = peers.values.filter { peer in
-            peer.offers[manifest] != nil && peer.strikes[manifest, default: 0] < tuning.strikes
+        var indices: [Int] = fetch.chunks.indices.filter { fetch.chunks[$0] == .missing }
+        for peer in peers.values {
+            guard let offer = peer.inventory.trustedOffer(of: manifest, tuning) else { continue }
+            let lacking: Set<Int> = peer.inventory.lacking[manifest] ?? []
+            indices.removeAll { offer.contains($0) && !lacking.contains($0) }
         }
-        return fetch.chunks.indices.filter { place in
-            fetch.chunks[place] == .missing
-                && !sources.contains { peer in
-                    let places = peer.offers[manifest] ?? nil
-                    return (places?.contains(place) ?? true)
-                        && peer.lacks[manifest]?.contains(place) != true
-                }
-        }.map { layout.chunks[$0].id }
+        return indices.map { layout.chunks[$0].id }
     }
 
-    // MARK: Links
+    // MARK: Links and time
 
-    /// A link stands; it is told what is here that it may have.
     package mutating func linkUp(_ link: UInt64, _ certificate: Certificate, isNear: Bool) {
-        peers[link] = Peer(
-            certificate: certificate, isNear: isNear, window: tuning.farWindow)
-        for manifest in held.keys.sorted() { offerAll(manifest, to: link) }
+        let window = RequestWindow(isNear: isNear, tuning: tuning)
+        peers[link] = Peer(certificate: certificate, isNear: isNear, window: window)
+        for manifest in seeder.manifests { offer(manifest, to: [link]) }
     }
 
-    /// Groups have changed. A peer that has joined one is offered its releases.
+    /// Applies a change of groups. A peer that has joined one is offered its releases.
     package mutating func regroup(by fleet: FleetState) {
         for (link, peer) in peers.sorted(by: { $0.key < $1.key }) {
             let certificate = fleet.current(peer.certificate)
             guard certificate.groups != peer.certificate.groups else { continue }
             peers[link]?.certificate = certificate
-            for manifest in held.keys.sorted() { offerAll(manifest, to: link) }
+            for manifest in seeder.manifests { offer(manifest, to: [link]) }
         }
     }
 
-    /// A link is gone; what was asked of it is asked of others.
     package mutating func linkDown(_ link: UInt64, now: Instant) {
         guard let peer = peers.removeValue(forKey: link) else { return }
-        for asked in peer.asked.values { release(asked) }
-        askAll(now)
+        for request in peer.window.outstanding { requeue(request) }
+        sendRequests(now)
     }
 
-    /// Bytes are moving on a link, so an outstanding answer may just be queued behind them.
+    /// Bytes are moving on a link, so an outstanding response may just be queued behind them.
     package mutating func progressed(_ link: UInt64, now: Instant) {
-        peers[link]?.lastProgress = now
+        peers[link]?.window.recordProgress(at: now)
     }
 
-    func mayRead(_ peer: Peer, _ audience: Audience) -> Bool {
-        peer.certificate.allows(.read, SignedRelease.scope(for: audience))
-    }
-
-    mutating func offerAll(_ manifest: Digest, to link: UInt64) {
-        guard let peer = peers[link], let held = held[manifest], mayRead(peer, held.audience)
-        else { return }
-        if held.isWhole {
-            effects.append(.send(link, .offer(manifest, .whole)))
-        } else if let fetch = fetches[manifest], fetch.layout != nil {
-            let here = fetch.chunks.indices.filter { fetch.chunks[$0] == .here }.ranges
-            tell(here, of: manifest, to: link)
+    /// Repeats the requests that have timed out, and announces new chunks to neighbours.
+    package mutating func tick(_ now: Instant) {
+        for link in peers.keys.sorted() {
+            for request in peers[link]?.window.removeTimedOut(at: now) ?? [] {
+                counters.add(.answerLate)
+                peers[link]?.isSlow = true
+                requeue(request)
+            }
+            peers[link]?.inventory.expireLacks(at: now)
         }
-    }
-
-    mutating func tell(_ ranges: [Range<Int>], of manifest: Digest, to link: UInt64) {
-        var rest = ranges[...]
-        while !rest.isEmpty {
-            let some = Array(rest.prefix(ContentMessage.rangesMax))
-            rest = rest.dropFirst(some.count)
-            effects.append(.send(link, .offer(manifest, .parts(some))))
+        if let farBytesPerSecond { scheduler.refill(bytesPerSecond: farBytesPerSecond, at: now) }
+        if nextAnnouncement <= now {
+            nextAnnouncement = now.advanced(by: tuning.tellPause)
+            for manifest in fetches.keys.sorted() {
+                guard let fresh = fetches[manifest]?.fresh, !fresh.isEmpty else { continue }
+                fetches[manifest]?.fresh = []
+                let links = links { $0.isNear && $0.inventory.offers[manifest]?.isWhole != true }
+                offer(manifest, only: fresh, to: links)
+            }
         }
+        sendRequests(now)
     }
 
     // MARK: Releases
 
-    /// A release is whole on the shelf.
+    /// Records that a release is completely stored, and offers it.
     package mutating func holds(_ manifest: Digest, audience: Audience) {
-        let wasWhole = held[manifest]?.isWhole == true
-        held[manifest] = Held(audience: audience, isWhole: true)
+        let wasWhole: Bool = seeder.isWhole(manifest)
+        seeder.add(manifest, audience: audience, isWhole: true)
         fetches[manifest] = nil
-        guard !wasWhole else { return }
-        for link in peers.keys.sorted() { offerAll(manifest, to: link) }
+        if !wasWhole { offer(manifest, to: peers.keys.sorted()) }
     }
 
-    /// A release is not on the shelf any more, or not wanted.
+    /// Stops downloading and serving a release.
     package mutating func forget(_ manifest: Digest) {
-        held[manifest] = nil
+        seeder.remove(manifest)
         fetches[manifest] = nil
     }
 
-    /// A release is wanted.
-    ///
-    /// - Parameter old: a release on the shelf that may share most of it.
+    /// Starts a download. `old` is a stored release that may share most of its content.
     package mutating func want(
         _ manifest: Digest, byteCount: Int, audience: Audience, old: Digest?, now: Instant
     ) {
-        guard fetches[manifest] == nil, held[manifest]?.isWhole != true else { return }
+        guard fetches[manifest] == nil, !seeder.isWhole(manifest) else { return }
         fetches[manifest] = Fetch(manifest, byteCount: byteCount, audience: audience, old: old)
-        askAll(now)
+        sendRequests(now)
     }
 
-    /// The shelf has made room for a release.
+    /// Starts requesting chunks, once the host has reserved space for them.
     package mutating func began(_ manifest: Digest, _ shelf: some ContentShelf, now: Instant) {
         guard let layout = shelf.layout(manifest), let fetch = fetches[manifest] else { return }
         fetches[manifest]?.lay(layout, old: fetch.old.flatMap(shelf.layout)) {
             shelf.holds(manifest, $0)
         }
-        held[manifest] = Held(audience: fetch.audience, isWhole: false)
-        for link in peers.keys.sorted() where peers[link]?.isNear == true {
-            offerAll(manifest, to: link)
-        }
+        seeder.add(manifest, audience: fetch.audience, isWhole: false)
+        offer(manifest, to: links(where: \.isNear))
         if fetches[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
-        askAll(now)
+        sendRequests(now)
     }
 
-    /// A chunk came by another way: from a publisher, or a file.
-    ///
-    /// - Returns: whether it is the chunk of that place.
+    /// Stores a chunk from a publisher or a file. Returns false if it is wrong or unwritable.
     package mutating func insert(
-        _ manifest: Digest, _ place: Int, bytes: [UInt8], shelf: inout some ContentShelf
+        _ manifest: Digest, _ index: Int, bytes: [UInt8], shelf: inout some ContentShelf
     ) -> Bool {
-        if held[manifest]?.isWhole == true { return true }
-        guard let fetch = fetches[manifest], let layout = fetch.layout,
-            layout.chunks.indices.contains(place)
-        else { return false }
-        if fetch.chunks[place] == .here { return true }
-        guard Manifest.id(of: bytes) == layout.chunks[place].id,
-            shelf.write(manifest, place, bytes: bytes)
-        else { return false }
-        fetches[manifest]?.arrived(place)
+        if seeder.isWhole(manifest) { return true }
+        guard fetches[manifest]?.chunks.indices.contains(index) == true else { return false }
+        if fetches[manifest]?.chunks[index] == .here { return true }
+        guard store(bytes, as: [index], of: manifest, shelf: &shelf) == .stored else {
+            return false
+        }
         if fetches[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
         return true
     }
 
-    // MARK: Messages
+    // MARK: Sending
 
-    /// A peer said something.
+    private func links(where isIncluded: (Peer) -> Bool) -> [UInt64] {
+        peers.compactMap { isIncluded($0.value) ? $0.key : nil }.sorted()
+    }
+
+    private mutating func offer(_ manifest: Digest, only fresh: [Int]? = nil, to links: [UInt64]) {
+        let states: [Fetch.Chunk] = fetches[manifest]?.chunks ?? []
+        let chunks: [Range<Int>] = (fresh ?? states.indices.filter { states[$0] == .here }).ranges
+        for link in links {
+            guard let certificate = peers[link]?.certificate else { continue }
+            let messages = seeder.offers(of: manifest, chunks: chunks, to: certificate)
+            effects += messages.map { .send(link, $0) }
+        }
+    }
+
+    private mutating func sendRequests(_ now: Instant) {
+        guard !fetches.isEmpty else { return }
+        let nearFirst: [UInt64] = links(where: \.isNear) + links { !$0.isNear }
+        for (manifest, var fetch) in fetches.sorted(by: { $0.key < $1.key }) {
+            for link in nearFirst {
+                guard peers[link]?.inventory.trustedOffer(of: manifest, tuning) != nil,
+                    var peer = peers.removeValue(forKey: link)
+                else { continue }
+                var messages: [ContentMessage] = []
+                if fetch.layout == nil {
+                    messages = scheduler.requestManifest(for: &fetch, from: &peer, now: now)
+                } else if peer.isNear || isFarOpen {
+                    messages = scheduler.requestChunks(
+                        for: &fetch, from: &peer, others: Array(peers.values),
+                        isRateLimited: farBytesPerSecond != nil, now: now)
+                }
+                peers[link] = peer
+                effects += messages.map { .send(link, $0) }
+            }
+            fetches[manifest] = fetch
+        }
+    }
+
+    private mutating func requeue(_ request: RequestWindow.Request) {
+        if request.chunks.isEmpty { fetches[request.manifest]?.isManifestAsked = false }
+        fetches[request.manifest]?.release(request.chunks)
+    }
+
+    // MARK: Receiving
+
     package mutating func receive(
         _ bytes: [UInt8], from link: UInt64, _ shelf: inout some ContentShelf, now: Instant
     ) {
-        guard peers[link] != nil else { return count(.late) }
+        guard let certificate = peers[link]?.certificate else { return counters.add(.late) }
         let message: ContentMessage
         do throws(WireError) { message = try ContentMessage(decoding: bytes) } catch {
-            count(.malformed)
-            effects.append(.close(link, "a content message is malformed: \(error)"))
-            return
+            counters.add(.malformed)
+            return effects.append(.close(link, "a content message is malformed: \(error)"))
         }
+        defer { sendRequests(now) }
         switch message {
-        case .offer(let manifest, let offer): heard(offer, of: manifest, from: link)
-        case .get(let request, let manifest, let wanted):
-            give(link, request, manifest: manifest, wanted: wanted, shelf: &shelf)
-        case .give(let request, let given):
-            take(given, request, from: link, shelf: &shelf, now: now)
+        case .offer(let manifest, let offer):
+            let isAccepted = peers[link]?.inventory.add(offer, of: manifest, wanted: fetches)
+            if isAccepted == false { counters.add(.offerOverLimit) }
+        case .get(let id, let manifest, let wanted):
+            let response = seeder.response(
+                to: wanted, of: manifest, from: certificate, shelf: &shelf, counters: &counters)
+            effects.append(.send(link, .give(id, response)))
+        case .give(let id, let response):
+            guard let request = peers[link]?.window.complete(id, at: now) else {
+                return counters.add(.answerUnasked)
+            }
+            if request.chunks.isEmpty {
+                receiveManifest(response, of: request.manifest, from: link, now: now)
+            } else {
+                receiveChunks(response, to: request, from: link, shelf: &shelf, now: now)
+            }
         }
-        askAll(now)
     }
 
-    mutating func heard(
-        _ offer: ContentMessage.Offer, of manifest: Digest, from link: UInt64
+    private mutating func receiveManifest(
+        _ response: ContentMessage.Given, of manifest: Digest, from link: UInt64, now: Instant
     ) {
-        guard var peer = peers[link] else { return }
-        if peer.offers[manifest] == nil, peer.offers.count >= offersMax {
-            // What is neither wanted nor here is forgotten first.
-            guard let old = peer.offers.keys.filter({ fetches[$0] == nil }).min() else {
-                return count(.offerOverLimit)
-            }
-            peer.offers[old] = nil
-            peers[link]?.offers[old] = nil
+        guard var fetch = fetches[manifest], fetch.layout == nil else {
+            return counters.add(.answerLate)
         }
-        switch offer {
-        case .whole: peers[link]?.offers[manifest] = .some(nil)
-        case .parts(let ranges):
-            if case .some(.none) = peer.offers[manifest] { return }
-            // What is not wanted yet may be, when its record comes; a few such are remembered.
-            let strangers = peer.offers.count { $0.value != nil && fetches[$0.key] == nil }
-            guard fetches[manifest] != nil || strangers < offersUnknownMax else {
-                return count(.offerOverLimit)
-            }
-            var places = (peer.offers[manifest] ?? nil) ?? Places()
-            let most = fetches[manifest]?.layout?.chunks.count ?? ContentSpecification.chunksMax
-            for range in ranges {
-                guard range.upperBound <= most else { return count(.offerOverLimit) }
-                places.insert(range)
-            }
-            peers[link]?.offers[manifest] = places
+        defer { fetches[manifest] = fetch }
+        fetch.isManifestAsked = false
+        guard case .bytes(let part) = response, !part.isEmpty,
+            fetch.manifestBytes.count + part.count <= fetch.manifestByteCount
+        else { return recordLack([PeerInventory.manifestIndex], of: manifest, on: link, now: now) }
+        count(bytes: part.count, from: link)
+        fetch.manifestBytes += part
+        guard fetch.manifestBytes.count == fetch.manifestByteCount else { return }
+        if Manifest.id(ofManifest: fetch.manifestBytes) == manifest {
+            // Nothing more is requested until the host calls `began`.
+            fetch.isManifestAsked = true
+            effects.append(.manifest(manifest, fetch.manifestBytes))
+        } else {
+            counters.add(.manifestWrong)
+            fetch.manifestBytes = []
+            peers[link]?.inventory.recordCorruption(of: manifest)
         }
     }
 
-    mutating func give(
-        _ link: UInt64, _ request: UInt32, manifest: Digest, wanted: ContentMessage.Wanted,
-        shelf: inout some ContentShelf
+    private mutating func receiveChunks(
+        _ response: ContentMessage.Given, to request: RequestWindow.Request, from link: UInt64,
+        shelf: inout some ContentShelf, now: Instant
     ) {
-        guard let peer = peers[link], let held = held[manifest], mayRead(peer, held.audience) else {
-            count(.requestRefused)
-            return effects.append(.send(link, .give(request, .lack)))
+        let manifest: Digest = request.manifest
+        guard fetches[manifest] != nil else { return counters.add(.answerLate) }
+        peers[link]?.isSlow = false
+        let bytes: [UInt8]
+        switch response {
+        case .bytes(let whole):
+            bytes = whole
+            count(bytes: whole.count, from: link)
+        case .patch(let patch):
+            guard let old = fetches[manifest]?.old,
+                let base = shelf.concatenate(request.base, of: old),
+                let patched = patch.apply(to: base)
+            else {
+                // The base is no longer intact here, so the next request names none.
+                counters.add(.baseLacking)
+                for index in request.chunks { fetches[manifest]?.bases[index] = nil }
+                return requeue(request)
+            }
+            bytes = patched
+            count(bytes: patch.newByteCount, from: link)
+        case .lack:
+            recordLack(request.chunks, of: manifest, on: link, now: now)
+            return requeue(request)
         }
-        let given: ContentMessage.Given
-        switch wanted {
-        case .manifest(let offset):
-            let bytes = shelf.manifestBytes(manifest) ?? []
-            let part = bytes.dropFirst(offset).prefix(ContentMessage.givenBytesMax)
-            given = part.isEmpty ? .lack : .bytes(Array(part))
-        case .chunks(let ranges, let base):
-            given = chunks(manifest, ranges, base: base, shelf: &shelf)
+        switch store(bytes, as: request.chunks, of: manifest, shelf: &shelf) {
+        case .stored: break
+        case .corrupt:
+            counters.add(.chunkWrong)
+            peers[link]?.inventory.recordCorruption(of: manifest)
+            requeue(request)
+        case .unwritable:
+            counters.add(.chunkUnwritable)
+            requeue(request)
+            return effects.append(.unwritable(manifest))
         }
-        effects.append(.send(link, .give(request, given)))
+        if fetches[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
     }
 
-    mutating func chunks(
-        _ manifest: Digest, _ ranges: [Range<Int>], base: ContentMessage.Base?,
-        shelf: inout some ContentShelf
-    ) -> ContentMessage.Given {
-        guard let bytes = join(manifest, ranges.flatMap(Array.init), shelf: &shelf) else {
-            count(.chunkLacking)
-            return .lack
+    private enum StoreResult { case stored, corrupt, unwritable }
+
+    /// Verifies and stores concatenated chunks, up to the first failure.
+    private mutating func store(
+        _ bytes: [UInt8], as indices: [Int], of manifest: Digest, shelf: inout some ContentShelf
+    ) -> StoreResult {
+        guard let chunks = fetches[manifest]?.layout?.chunks,
+            bytes.count == indices.reduce(0, { $0 + Int(chunks[$1].byteCount) })
+        else { return .corrupt }
+        var rest: ArraySlice<UInt8> = bytes[...]
+        for index in indices {
+            let chunk = Array(rest.prefix(Int(chunks[index].byteCount)))
+            rest = rest.dropFirst(chunk.count)
+            guard Manifest.id(of: chunk) == chunks[index].id else { return .corrupt }
+            guard shelf.write(manifest, index, bytes: chunk) else { return .unwritable }
+            fetches[manifest]?.arrived(index)
         }
-        guard let base, held[base.manifest] != nil,
-            let old = join(base.manifest, base.places.flatMap(Array.init), shelf: &shelf)
-        else { return .bytes(bytes) }
-        let patch = Patch(from: old, to: bytes)
-        return patch.newByteCount + 16 * patch.steps.count < bytes.count
-            ? .patch(patch) : .bytes(bytes)
+        return .stored
     }
 
-    func join(
-        _ manifest: Digest, _ places: [Int], shelf: inout some ContentShelf
-    ) -> [UInt8]? {
-        guard let layout = shelf.layout(manifest) else { return nil }
-        var bytes: [UInt8] = []
-        for place in places {
-            guard layout.chunks.indices.contains(place),
-                bytes.count + Int(layout.chunks[place].byteCount) <= ContentMessage.givenBytesMax,
-                let chunk = shelf.read(manifest, place)
-            else { return nil }
-            bytes += chunk
+    private mutating func recordLack(
+        _ indices: [Int], of manifest: Digest, on link: UInt64, now: Instant
+    ) {
+        counters.add(.answerLacking)
+        let retryAt: Instant = now.advanced(by: tuning.lackPause)
+        peers[link]?.inventory.recordLack(indices, of: manifest, until: retryAt)
+    }
+
+    private mutating func count(bytes: Int, from link: UInt64) {
+        if peers[link]?.isNear == true {
+            nearBytes += UInt64(bytes)
+        } else {
+            farBytes += UInt64(bytes)
         }
-        return bytes
     }
 }

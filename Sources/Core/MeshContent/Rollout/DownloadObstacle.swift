@@ -13,7 +13,7 @@ package enum DownloadObstacle: Equatable, Sendable, CustomStringConvertible {
 
     /// Finds the obstacle to a download that has stopped advancing.
     package init(_ manifest: Digest, in exchange: ContentExchange) {
-        let sources = exchange.peers.values.filter { $0.offers[manifest] != nil }
+        let sources = exchange.peers.values.filter { $0.inventory.offers[manifest] != nil }
         let unavailable = exchange.unfound(manifest)
         if exchange.peers.isEmpty {
             self = .noLink

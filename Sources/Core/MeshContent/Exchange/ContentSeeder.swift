@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshTrust
+
+/// Offers and serves this server's releases, whole or partial, to the peers that may read them.
+struct ContentSeeder {
+    private var releases: [Digest: (audience: Audience, isWhole: Bool)] = [:]
+
+    var manifests: [Digest] { releases.keys.sorted() }
+
+    func isWhole(_ manifest: Digest) -> Bool { releases[manifest]?.isWhole == true }
+
+    mutating func add(_ manifest: Digest, audience: Audience, isWhole: Bool) {
+        releases[manifest] = (audience, isWhole)
+    }
+
+    mutating func remove(_ manifest: Digest) { releases[manifest] = nil }
+
+    /// - Parameter chunks: What to offer if the release is not whole.
+    func offers(of manifest: Digest, chunks: [Range<Int>], to peer: Certificate) -> [ContentMessage]
+    {
+        guard mayRead(manifest, peer) else { return [] }
+        if isWhole(manifest) { return [.offer(manifest, .whole)] }
+        return stride(from: 0, to: chunks.count, by: ContentMessage.rangesMax).map {
+            .offer(manifest, .parts(Array(chunks[$0...].prefix(ContentMessage.rangesMax))))
+        }
+    }
+
+    func response(
+        to wanted: ContentMessage.Wanted, of manifest: Digest, from peer: Certificate,
+        shelf: inout some ContentShelf, counters: inout Counters<ContentEvent>
+    ) -> ContentMessage.Given {
+        guard mayRead(manifest, peer) else {
+            counters.add(.requestRefused)
+            return .lack
+        }
+        switch wanted {
+        case .manifest(let offset):
+            let bytes: [UInt8] = shelf.manifestBytes(manifest) ?? []
+            let part = bytes.dropFirst(offset).prefix(ContentMessage.givenBytesMax)
+            return part.isEmpty ? .lack : .bytes(Array(part))
+        case .chunks(let ranges, let base):
+            guard let bytes = shelf.concatenate(ranges.joined(), of: manifest) else {
+                counters.add(.chunkLacking)
+                return .lack
+            }
+            guard let base, releases[base.manifest] != nil,
+                let old = shelf.concatenate(base.places.joined(), of: base.manifest)
+            else { return .bytes(bytes) }
+            let patch = Patch(from: old, to: bytes)
+            let isSmaller: Bool = patch.newByteCount + 16 * patch.steps.count < bytes.count
+            return isSmaller ? .patch(patch) : .bytes(bytes)
+        }
+    }
+
+    private func mayRead(_ manifest: Digest, _ peer: Certificate) -> Bool {
+        guard let release = releases[manifest] else { return false }
+        return peer.allows(.read, SignedRelease.scope(for: release.audience))
+    }
+}
+
+extension ContentShelf {
+    /// Reads chunks; returns nil if one is missing, or if they do not fit into one response.
+    mutating func concatenate(_ chunks: some Sequence<Int>, of manifest: Digest) -> [UInt8]? {
+        guard let layout = layout(manifest) else { return nil }
+        var bytes: [UInt8] = []
+        for index in chunks {
+            guard layout.chunks.indices.contains(index),
+                bytes.count + Int(layout.chunks[index].byteCount) <= ContentMessage.givenBytesMax,
+                let chunk = read(manifest, index)
+            else { return nil }
+            bytes += chunk
+        }
+        return bytes
+    }
+}

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// What a peer has offered of each release, and what it has failed to deliver.
+struct PeerInventory {
+    enum Offer {
+        case whole
+        case parts(Places)
+
+        var isWhole: Bool { if case .whole = self { true } else { false } }
+
+        func contains(_ index: Int) -> Bool {
+            if case .parts(let indices) = self { indices.contains(index) } else { true }
+        }
+    }
+
+    /// Stands for the manifest among the chunk indices in `lacking`.
+    static let manifestIndex: Int = -1
+    private static let offersMax: Int = 1024
+    /// A few partial offers of unwanted releases are kept, because their records may still arrive.
+    private static let unwantedPartsMax: Int = 16
+
+    private(set) var offers: [Digest: Offer] = [:]
+    /// The chunks that the peer offered but did not have. They are not requested until `retryAt`.
+    private(set) var lacking: [Digest: Set<Int>] = [:]
+    private var retryAt: Instant?
+    private var corruptResponses: [Digest: Int] = [:]
+
+    /// Returns nil also if the peer has sent too much corrupt data of the release.
+    func trustedOffer(of manifest: Digest, _ tuning: ContentTuning) -> Offer? {
+        corruptResponses[manifest, default: 0] < tuning.strikes ? offers[manifest] : nil
+    }
+
+    /// - Returns: false if the offer exceeds a limit.
+    mutating func add(_ offer: ContentMessage.Offer, of manifest: Digest, wanted: [Digest: Fetch])
+        -> Bool
+    {
+        if offers[manifest] == nil, offers.count >= Self.offersMax {
+            guard let unwanted = offers.keys.filter({ wanted[$0] == nil }).min() else {
+                return false
+            }
+            offers[unwanted] = nil
+        }
+        guard case .parts(let ranges) = offer,
+            case .parts(var indices) = offers[manifest] ?? .parts(Places())
+        else {
+            offers[manifest] = .whole
+            return true
+        }
+        let unwantedParts: Int = offers.count { !$0.value.isWhole && wanted[$0.key] == nil }
+        let count: Int = wanted[manifest]?.layout?.chunks.count ?? ContentSpecification.chunksMax
+        guard wanted[manifest] != nil || unwantedParts < Self.unwantedPartsMax,
+            ranges.allSatisfy({ $0.upperBound <= count })
+        else { return false }
+        for range in ranges { indices.insert(range) }
+        offers[manifest] = .parts(indices)
+        return true
+    }
+
+    mutating func recordCorruption(of manifest: Digest) {
+        corruptResponses[manifest, default: 0] += 1
+    }
+
+    mutating func recordLack(_ indices: [Int], of manifest: Digest, until retryAt: Instant) {
+        lacking[manifest, default: []].formUnion(indices)
+        self.retryAt = retryAt
+    }
+
+    mutating func expireLacks(at now: Instant) {
+        if let retryAt, retryAt <= now { lacking = [:] }
+    }
+}

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// Chooses what to request from a peer: first the manifest, then the rarest chunks. Another site is
+/// asked only for chunks that no responsive neighbour offers, and within the rate limit.
+struct RequestScheduler {
+    private let tuning: ContentTuning
+    private var lastID: UInt32 = 0
+    /// A token bucket for other sites, which holds the bytes of one second.
+    private var budget: Int = 0
+    private var refilledAt: Instant
+
+    init(tuning: ContentTuning, now: Instant) {
+        self.tuning = tuning
+        refilledAt = now
+    }
+
+    mutating func refill(bytesPerSecond rate: Int, at now: Instant) {
+        budget = min(budget + Int(Double(rate) * min(now.since(refilledAt).seconds, 1)), rate)
+        refilledAt = now
+    }
+
+    mutating func requestManifest(
+        for fetch: inout Fetch, from peer: inout ContentExchange.Peer, now: Instant
+    ) -> [ContentMessage] {
+        guard !fetch.isManifestAsked,
+            peer.inventory.lacking[fetch.manifest]?.contains(PeerInventory.manifestIndex) != true
+        else { return [] }
+        fetch.isManifestAsked = true
+        lastID &+= 1
+        peer.window.add(.init(manifest: fetch.manifest, sentAt: now), id: lastID)
+        return [.get(lastID, fetch.manifest, .manifest(offset: fetch.manifestBytes.count))]
+    }
+
+    /// Fills the peer's window.
+    mutating func requestChunks(
+        for fetch: inout Fetch, from peer: inout ContentExchange.Peer,
+        others: [ContentExchange.Peer], isRateLimited: Bool, now: Instant
+    ) -> [ContentMessage] {
+        let manifest: Digest = fetch.manifest
+        guard let layout = fetch.layout, let offer = peer.inventory.offers[manifest] else {
+            return []
+        }
+        let lacking: Set<Int> = peer.inventory.lacking[manifest] ?? []
+        let otherOffers = others.compactMap { $0.inventory.offers[manifest] }
+        let nearerOffers = others.filter {
+            !peer.isNear && $0.isNear && !$0.isSlow && $0.inventory.lacking[manifest] == nil
+        }.compactMap { $0.inventory.trustedOffer(of: manifest, tuning) }
+        var messages: [ContentMessage] = []
+        while peer.window.isOpen, peer.isNear || !isRateLimited || budget > 0 {
+            let next = fetch.next(
+                tuning, bytes: peer.isNear ? tuning.requestBytes : tuning.farRequestBytes,
+                has: { offer.contains($0) && !lacking.contains($0) },
+                isElsewhere: { index in nearerOffers.contains { $0.contains(index) } },
+                holders: { index in otherOffers.count { $0.contains(index) } })
+            guard let (chunks, base) = next, !chunks.isEmpty else { break }
+            var request = RequestWindow.Request(
+                manifest: manifest, chunks: chunks.sorted(), sentAt: now)
+            request.byteCount = chunks.reduce(0) { $0 + Int(layout.chunks[$1].byteCount) }
+            var patchBase: ContentMessage.Base?
+            // Ranges can describe only ascending indices.
+            if let base, let old = fetch.old, chunks == request.chunks, base == Set(base).sorted() {
+                request.base = base
+                patchBase = ContentMessage.Base(manifest: old, places: base.ranges)
+            }
+            if !peer.isNear { budget -= request.byteCount }
+            lastID &+= 1
+            peer.window.add(request, id: lastID)
+            messages.append(.get(lastID, manifest, .chunks(chunks.ranges, base: patchBase)))
+        }
+        return messages
+    }
+}

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// The outstanding requests to one peer, and the limit on their total size.
+///
+/// The limit is fixed within a site. Across the WAN it grows while responses are as fast as ever,
+/// and shrinks when they begin to queue, as in LEDBAT (RFC 6817).
+struct RequestWindow {
+    struct Request {
+        let manifest: Digest
+        /// The indices of the chunks; empty in a request for a part of the manifest.
+        var chunks: [Int] = []
+        /// The chunks of the previous release to which the response may be a patch.
+        var base: [Int] = []
+        var byteCount: Int = 0
+        let sentAt: Instant
+    }
+
+    private static let stepBytes: Int = 8 << 10
+
+    private let tuning: ContentTuning
+    private let isNear: Bool
+    private var requests: [UInt32: Request] = [:]
+    private var bytesInFlight: Int = 0
+    private var limit: Int
+    private var minimumLatency: Duration?
+    private var lastProgress: Instant?
+
+    init(isNear: Bool, tuning: ContentTuning) {
+        self.tuning = tuning
+        self.isNear = isNear
+        limit = isNear ? tuning.nearWindow : tuning.farWindow
+    }
+
+    var isOpen: Bool { bytesInFlight < limit }
+    var outstanding: [Request] { Array(requests.values) }
+
+    mutating func recordProgress(at now: Instant) { lastProgress = now }
+
+    mutating func add(_ request: Request, id: UInt32) {
+        requests[id] = request
+        bytesInFlight += request.byteCount
+    }
+
+    /// Removes the request that a response names, and adapts the limit to its latency.
+    mutating func complete(_ id: UInt32, at now: Instant) -> Request? {
+        guard let request = remove(id) else { return nil }
+        guard !isNear, request.byteCount >= tuning.farRequestBytes / 2 else { return request }
+        let latency: Duration = now.since(request.sentAt)
+        let minimum: Duration = min(minimumLatency ?? latency, latency)
+        minimumLatency = minimum
+        if latency > minimum + tuning.queueing {
+            limit = max(tuning.farWindowLeast, limit - Self.stepBytes)
+        } else {
+            limit = min(tuning.farWindowMost, limit + Self.stepBytes)
+        }
+        return request
+    }
+
+    mutating func removeTimedOut(at now: Instant) -> [Request] {
+        requests.filter { hasTimedOut($0.value, at: now) }.keys.compactMap { remove($0) }
+    }
+
+    private func hasTimedOut(_ request: Request, at now: Instant) -> Bool {
+        let age: Duration = now.since(request.sentAt)
+        guard age > tuning.patience else { return false }
+        guard !isNear, let lastProgress else { return true }
+        // Repeating a request on a slow link would only transfer the response twice.
+        return now.since(lastProgress) > tuning.stallMax || age > tuning.patienceMax
+    }
+
+    private mutating func remove(_ id: UInt32) -> Request? {
+        bytesInFlight -= requests[id]?.byteCount ?? 0
+        return requests.removeValue(forKey: id)
+    }
+}
