@@ -109,6 +109,7 @@ var targets: [Target] = [
     system.library("MeshProcess", basics),
     system.library("MeshYAML", ["CYAML"]),
     system.library("MeshSQL", ["CSQLite"]),
+    system.library("MeshPQ", ["CLibPQ"]),
     system.library("MeshTLS", list(nio("Core"), ssl)),
     system.library("MeshX509", ssl),
     system.library(
@@ -139,7 +140,7 @@ targets += [
     storage.library("MeshSetup", list(records, ["MeshIdentity"])),
     storage.library("MeshStore", list(rules, basics, ["MeshContent", "MeshIdentity"])),
     storage.library("MeshSQLite", list(store, basics, ["CStatx", "MeshIdentity"], sqlite)),
-    storage.library("MeshPostgres", list(store, basics, ["CLibPQ"])),
+    storage.library("MeshPostgres", list(store, basics, ["CLibPQ", "MeshPQ"])),
     storage.library("MeshIndex", list(store, ["CICU", "MeshQuery"], sqlite)),
     storage.library(
         "MeshContentStore", list(crypto, ["MeshContent", "MeshIdentity", "MeshStore"])),
@@ -204,7 +205,7 @@ targets += [
         list(
             crypto, ["MeshBridgeCore", "MeshClient", "MeshHTTPServer", "MeshTLS", "MeshProcess"],
             ["CCurl", "CLibPQ", "CNATS", "CRabbitMQ", "CRdKafka", "CDispatchGuard"], basics,
-            arguments, signals,
+            ["MeshPQ"], arguments, signals,
             nio("Core", "Posix", "HTTP1", "TLS"))),
 ]
 

@@ -2,6 +2,7 @@
 
 import CLibPQ
 import MeshBridgeCore
+import MeshPQ
 
 extension PostgresConnection {
     private static let processQuery = "SELECT pg_backend_pid()"

@@ -2,6 +2,7 @@
 
 import MeshBridgeCore
 import MeshClient
+import MeshPQ
 
 /// A sink's progress in the database, and notes on the tables and columns that it describes.
 ///
@@ -152,7 +153,7 @@ struct PostgresProgress {
                 + [PostgresArray.text([update]) { $0?.cursor }], isPrepared: true)
         do {
             try pipeline.commit(after: update.map { [fence, store($0)] } ?? [fence])
-        } catch let failure as PostgresConnection.Failure where failure.isDivisionByZero {
+        } catch let failure as PQError where failure.isDivisionByZero {
             try connection.run("ROLLBACK")
             try requireSameTables()
             throw BridgeError("PostgreSQL: another bridge has taken over this sink")

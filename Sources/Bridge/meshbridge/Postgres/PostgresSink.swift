@@ -2,6 +2,7 @@
 
 import MeshBridgeCore
 import MeshClient
+import MeshPQ
 
 /// Mirrors namespaces into tables. Rows and progress change in one transaction.
 ///
@@ -58,7 +59,7 @@ actor PostgresSink: CheckpointingSink {
             "SELECT pg_try_advisory_lock(hashtextextended($1::text, 0))",
             text: "\(schema.sinksTable) \(owner)")
         guard isElected == [["t"]] else { throw Standby() }
-        do { current = try prepare(schema) } catch let failure as PostgresConnection.Failure {
+        do { current = try prepare(schema) } catch let failure as PQError {
             // If the check finds the cause, its message includes the remedy.
             if (try? schema.connection.run("ROLLBACK")) != nil { try schema.check() }
             throw failure

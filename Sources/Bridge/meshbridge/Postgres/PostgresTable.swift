@@ -2,10 +2,11 @@
 
 import MeshBridgeCore
 import MeshClient
+import MeshPQ
 
 /// A table of records: one row per key, or in a log one row per entry.
 final class PostgresTable {
-    private typealias Refusal = PostgresConnection.Failure
+    private typealias Refusal = PQError
 
     /// Quoted, with its schema.
     private let name: String

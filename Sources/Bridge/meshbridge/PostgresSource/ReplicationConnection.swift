@@ -3,6 +3,7 @@
 import CLibPQ
 import Glibc
 import MeshBridgeCore
+import MeshPQ
 
 /// A connection to a WAL sender. It reads a snapshot or the stream, one row at a time.
 final class ReplicationConnection {
@@ -27,7 +28,7 @@ final class ReplicationConnection {
 
     /// Runs a command that may wait for other sessions, or starts one that sends data.
     func run(_ command: String, whileWaiting report: () -> Void = {}) throws {
-        guard PQsendQuery(handle, command) == 1 else { throw failure }
+        try connection.require(PQsendQuery(handle, command) == 1)
         try readResults(whileWaiting: report)
     }
 
@@ -42,7 +43,7 @@ final class ReplicationConnection {
             case -1:
                 try readResults {}
                 return .end
-            default: throw failure
+            default: throw connection.lastError
             }
         }
     }
@@ -50,7 +51,7 @@ final class ReplicationConnection {
     func send(_ bytes: [UInt8]) throws {
         let queued = PQputCopyData(
             handle, bytes.map { CChar(truncatingIfNeeded: $0) }, Int32(bytes.count))
-        guard queued == 1, PQflush(handle) == 0 else { throw failure }
+        try connection.require(queued == 1 && PQflush(handle) == 0)
     }
 
     private func readResults(whileWaiting report: () -> Void) throws {
@@ -72,12 +73,8 @@ final class ReplicationConnection {
         var socket = pollfd(fd: PQsocket(handle), events: Int16(POLLIN), revents: 0)
         let milliseconds = Int32(max(0, (deadline - .now) / .milliseconds(1)))
         let isReadable = poll(&socket, 1, milliseconds) > 0
-        guard PQconsumeInput(handle) == 1 else { throw failure }
+        try connection.require(PQconsumeInput(handle) == 1)
         return isReadable
-    }
-
-    private var failure: BridgeError {
-        BridgeError("PostgreSQL: \(String(cString: PQerrorMessage(handle)))")
     }
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshPQ
 internal import MeshStore
 
 /// An error of the database or of the connection to it, classified by what can be done about it.
@@ -39,11 +40,12 @@ struct PostgresFailure: Error {
     }
 
     /// Classifies an error response by its SQLSTATE.
-    init(state: String, endsSession: Bool, message: String) {
+    init(_ error: PQError) {
+        let state: String = error.sqlState
         let kind: Kind =
             switch state {
-            case _ where endsSession || state.hasPrefix("08"): .disconnected
-            case "40003": .disconnected
+            case _ where error.isTimeout: .timedOut
+            case _ where error.endsSession: .disconnected
             case "40001", "40P01": .conflict
             case "23505", "42P06", "42P07", "42710": .duplicate
             // No such schema, table, or constraint for ON CONFLICT.
@@ -53,7 +55,7 @@ struct PostgresFailure: Error {
             case _ where ["53", "55", "57"].contains(state.prefix(2)): .overloaded
             default: .permanent
             }
-        let text: String = "\(message) (SQLSTATE \(state))"
+        let text: String = error.message + (state.isEmpty ? "" : " (SQLSTATE \(state))")
         self = kind == .missing ? .missing(text) : PostgresFailure(kind, text)
     }
 

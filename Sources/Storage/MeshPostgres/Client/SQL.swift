@@ -1,18 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
+internal import MeshPQ
 
 /// A statement or a fragment of one. Interpolated values become bound parameters, never text.
 struct SQL: ExpressibleByStringInterpolation, StringInterpolationProtocol, Sendable {
-    /// A value in PostgreSQL's binary format; nil bytes are NULL.
-    struct Parameter {
-        let type: UInt32
-        let bytes: [UInt8]?
-    }
-
     private enum Piece {
         case text(String)
-        case parameter(Parameter)
+        case parameter(PQParameter)
     }
 
     private var pieces: [Piece] = []
@@ -30,7 +24,7 @@ struct SQL: ExpressibleByStringInterpolation, StringInterpolationProtocol, Senda
     mutating func appendInterpolation(_ fragment: SQL) { pieces += fragment.pieces }
 
     mutating func appendInterpolation<Value: SQLValue>(_ value: Value) {
-        pieces.append(.parameter(Parameter(type: Value.sqlType.scalar, bytes: value.sqlBytes)))
+        pieces.append(.parameter(PQParameter(type: Value.sqlType.scalar, bytes: value.sqlBytes)))
     }
 
     mutating func appendInterpolation<Value: SQLValue>(nullable value: Value?) {
@@ -47,17 +41,8 @@ struct SQL: ExpressibleByStringInterpolation, StringInterpolationProtocol, Senda
 
     /// Binds an array of values that are in binary format already.
     mutating func appendInterpolation(cells: [[UInt8]?], of type: SQLType) {
-        var writer = WireWriter()
-        // Dimensions, whether NULL may occur, element type, length, lower bound.
-        // `WireWriter` is little-endian, PostgreSQL big-endian.
-        for word in [1, 1, type.scalar, UInt32(cells.count), 1] {
-            writer.u32(word.byteSwapped)
-        }
-        for bytes in cells {
-            writer.u32(bytes.map { UInt32($0.count).byteSwapped } ?? .max)
-            if let bytes { writer.append(bytes) }
-        }
-        pieces.append(.parameter(Parameter(type: type.array, bytes: writer.bytes)))
+        let bytes: [UInt8] = PQParameter.array(cells, of: type.scalar)
+        pieces.append(.parameter(PQParameter(type: type.array, bytes: bytes)))
     }
 
     /// Joins fragments with commas.
@@ -66,8 +51,8 @@ struct SQL: ExpressibleByStringInterpolation, StringInterpolationProtocol, Senda
     }
 
     /// The text with numbered placeholders, and their values.
-    var rendered: (text: String, parameters: [Parameter]) {
-        var (text, parameters): (String, [Parameter]) = ("", [])
+    var rendered: (text: String, parameters: [PQParameter]) {
+        var (text, parameters): (String, [PQParameter]) = ("", [])
         for piece in pieces {
             switch piece {
             case .text(let part): text += part
