@@ -52,7 +52,7 @@ package struct Engine {
     private let tuning: EngineTuning
     private var entropy: SeededGenerator
     private var out: Output = Output()
-    /// With more than `linksAtOnce` links, their timers are not checked before this time.
+    /// With more than `linksPerTickMax` links, their timers are not checked before this time.
     private var nextLinkScan: Instant = Instant(nanoseconds: 0)
 
     /// Creates an engine without links.

@@ -3,7 +3,15 @@
 internal import MeshCore
 package import MeshReplication
 
-/// What an engine drops, refuses or finds late, and what else it counts.
+/// The events that the engine counts, mostly dropped, refused or late messages.
+///
+/// The raw values are released metric names, so some cases keep older words:
+///
+/// - `want` is an acknowledgement request, and `holding` is the acknowledgement.
+/// - `deposit` is a storage key sent for escrow, which is later requested (`keyWanted`) and
+///   released (`keyHanded`).
+/// - `promise` is a Plumtree announcement, and `losers` are the losing commits of forks.
+/// - `told` and `rumours` refer to gossip, `held` means paused, and `unasked` means unsolicited.
 package enum EngineEvent: String, CaseIterable, Sendable {
     case ackLate = "ack_late"
     case ackMet = "ack_met"
@@ -57,7 +65,6 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case reportOverLimit = "report_over_limit"
     case reportUnknown = "report_unknown"
     case revocationOverLimit = "revocation_over_limit"
-    /// Changes of the mesh's secret beyond those that one link may show.
     case scopesOverLimit = "scopes_over_limit"
     case secretOverLimit = "secret_over_limit"
     case rumoursMalformed = "rumours_malformed"
@@ -74,26 +81,24 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case wantRefused = "want_refused"
 }
 
-/// What an engine counts, for metrics.
+/// The engine's event counts, for metrics.
 package struct EngineCounters: Sendable, Equatable {
     private var events = Counters<EngineEvent>()
     private var refusals = Counters<Refusal>()
 
-    /// Nothing happened yet.
     package init() {}
 
-    /// How often something happened.
     package subscript(event: EngineEvent) -> UInt64 { events[event] }
 
-    /// How many messages of records were refused for a reason.
+    /// The number of commit messages that were refused for this reason.
     package subscript(refused refusal: Refusal) -> UInt64 { refusals[refusal] }
 
-    /// What an engine counts, each with a count of zero.
+    /// Every metric name, with a count of zero.
     package static let zeros = Counters<EngineEvent>.zeros.merging(
         Refusal.allCases.map { ("refused_" + $0.rawValue, 0) }
     ) { $1 }
 
-    /// What happened at least once, by its stable name.
+    /// The counts above zero, by metric name.
     package var named: [String: UInt64] {
         let refused = refusals.named.map { ("refused_" + $0.key, $0.value) }
         return events.named.merging(refused) { $1 }

@@ -1,111 +1,107 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Limits of a node; each has a counter where it bites.
+/// Upper bounds on the engine's queues and tables. `EngineEvent` counts the overflows.
 package struct EngineLimits: Sendable {
-    /// Most links.
     package var links = 2048
-    /// Commits of one author that lost their place, of which peers are told.
+    /// The losing commits of forks that are forwarded to peers, per author.
     package var losersTold = 4096
-    /// Most logs that are remembered as held.
+    /// The logs whose replication can be paused at one time.
     package var logsHeld = 10_000
-    /// Bytes of records that may be on their way to one peer, as long as there are few.
+    /// The flow-control window of one link, while there are few links.
     package var bytesInFlight = 4 << 20
-    /// Bytes of records that may be on their way to all peers together, and from all of them.
+    /// The budget that the windows of all links share, in each direction.
     package var bytesInFlightAll = 128 << 20
-    /// What each peer has of that however many there are, in bytes.
+    /// The smallest window of a link, however many links there are.
     package var bytesInFlightLeast = 64 << 10
-    /// Streams that wait for one peer.
+    /// The streams of commits that are queued for one peer.
     package var streams = 65_536
-    /// The lowest port that a beacon may name, but for this node's own: below are other services.
+    /// The lowest port that a beacon may advertise, apart from this node's own port. Lower ports
+    /// belong to other services.
     package var beaconPortMin: UInt16 = 1024
-    /// Dials that begin at once.
     package var dialsAtOnce = 8
-    /// Announcements of one peer that wait to be fetched.
+    /// The commits that one peer has announced and that have not arrived yet.
     package var promises = 256
-    /// Logs of which is remembered how far they were heard.
+    /// The logs whose highest seen sequence number is remembered.
     package var logsHeard = 4096
-    /// Certificates that are looked up for one peer at once.
+    /// The concurrent certificate lookups for one peer.
     package var certificatesWanted = 64
-    /// Counters of which one peer wants rights at once.
+    /// The open requests of one peer for the rights to decrement bounded counters.
     package var rightsWanted = 64
-    /// Addresses from which beacons of one linked peer came; the oldest goes first.
+    /// The beacon source addresses that are remembered per linked peer. The oldest is evicted.
     package var beaconsHeard = 4
-    /// Revocations that are shown to one peer, and looked at of one, while it is linked.
+    /// The revocations that are sent on a new link, and the number verified per link.
     package var revocationsShown = 64
-    /// Turns of a peer that wait while one is compared.
+    /// The anti-entropy messages of one peer that are queued while the store processes another.
     package var turnsWaiting = 4
-    /// Messages of a peer that break its own signatures before its link is closed.
+    /// A link closes at this many invalid signatures within a minute.
     package var strikes = 3
 
-    /// The defaults.
     package init() {}
 }
 
-/// When a node does things by itself.
+/// The engine's intervals and timeouts.
 package struct EngineTuning: Sendable {
-    /// Links that are looked at whenever time goes by; of more, each is only so often.
+    /// Up to this many links are checked on every tick, and more only every `linkScanInterval`.
     package var linksAtOnce = 64
-    /// See `linksAtOnce`.
     package var lookInterval = Duration.seconds(1)
-    /// The pause between comparisons with one peer, give or take 30 %.
+    /// The interval between anti-entropy rounds with one peer, with 30 % jitter.
     package var syncInterval = Duration.seconds(15)
-    /// How long after its start, or after it heard of it, a revoked node dials for the first time.
+    /// A revoked node first dials this long after it starts or learns of its revocation.
     package var revokedAskFirst = Duration.seconds(30)
-    /// And how often from then on.
     package var revokedAsk = Duration.seconds(600)
-    /// After how long a node is sent once more what lost its place, though it got it: its disk may
-    /// have been full.
+    /// An author's losing fork commits are sent again after this long even if it has confirmed
+    /// them, because its disk may have been full.
     package var losersPause = Duration.seconds(3600)
-    /// The least pause between comparisons that are wanted because something is missing.
+    /// The shortest interval between rounds that are requested because records are missing.
     package var syncPause = Duration.milliseconds(500)
-    /// Silence in a comparison after which it is given up, so that another can begin.
+    /// A round is abandoned after this much silence, so that another can begin.
     package var syncSilenceMax = Duration.seconds(30)
-    /// How long a node that leaves waits for a peer to hold all that it holds.
+    /// How long a departing node waits for a peer to hold all its records.
     package var handOverMax = Duration.seconds(15)
-    /// The longest pause where comparisons lead to nothing.
+    /// The limit of the back-off while rounds make no progress.
     package var syncIntervalMax = Duration.seconds(600)
-    /// How often records that have lost their proof are looked for: some only their author may
-    /// write anew.
+    /// How often to look for records whose signature proof was lost to corruption. This repeats
+    /// because only their author may rewrite some of them.
     package var rewriteInterval = Duration.seconds(60)
-    /// Rounds that follow each other at once.
+    /// The number of rounds that may run back to back.
     package var roundsMax = 32
     /// Silence after which a peer is pinged.
     package var pingInterval = Duration.seconds(3)
-    /// How many times longer the round trip to a peer that is heard is taken for what it was.
+    /// A peer that keeps sending is pinged only once in this many intervals, to measure the round
+    /// trip.
     package var roundTripFactor = 6
-    /// How long a connection stands on which nothing but an approval is handed over.
+    /// How long a connection may stay open only to deliver an approval or a referral.
     package var callMax = Duration.seconds(10)
-    /// A link that lasts no longer was turned away by the other end.
+    /// A link that closes within this time counts as rejected by the peer.
     package var shortLink = Duration.seconds(5)
-    /// How long an answer to a ping may take before a peer is shown as a suspect.
+    /// A peer is shown as suspect if its pong takes longer.
     package var answerPatience = Duration.seconds(2)
-    /// Silence after which a link is taken for dead.
+    /// Silence after which a link is considered dead.
     package var silenceMax = Duration.seconds(20)
     /// `pingInterval`, `silenceMax` and `syncInterval` on a metered link.
     package var meteredPingInterval = Duration.seconds(90)
     package var meteredSilenceMax = Duration.seconds(180)
     package var meteredSyncInterval = Duration.seconds(600)
-    /// How many times longer pings and silence may be within a site, which datagrams probe.
+    /// Multiplies `pingInterval` and `silenceMax` within a site, where datagrams probe the peers.
     package var nearFactor = 4
-    /// How long a neighbour may take to answer on its link.
+    /// A link within the site closes if a pong takes longer.
     package var nearPatience = Duration.seconds(5)
-    /// A node of a large site with fewer links takes any neighbour.
+    /// With fewer links in its site, a node also dials unknown nodes outside its overlay.
     package var linksWanted = 4
-    /// How old a link must be before it is closed because the rings do not ask for it.
+    /// How old a link must be before it is closed because the overlay does not need it.
     package var linkRest = Duration.seconds(10)
-    /// How long an announced commit may take to come by itself.
+    /// How long an announced commit may take to arrive on another link.
     package var promisePatience = Duration.milliseconds(500)
-    /// The pause between beacons, give or take 20 %.
+    /// The interval between discovery beacons, with 20 % jitter.
     package var beaconInterval = Duration.seconds(10)
-    /// How old a beacon may be for its node to be dialled there when its link ends.
+    /// When a link ends, the peer is dialled at the addresses of beacons up to this age.
     package var beaconTrust = Duration.seconds(60)
-    /// The pauses after the first beacons of a life.
+    /// The intervals after the first beacons of a process.
     package var firstBeacons: [Duration] = [100, 100, 300, 300].map { .milliseconds($0) }
     /// How long messages of an unknown author wait for its certificate.
     package var parkedMax = Duration.seconds(30)
-    /// How long messages wait for a place in another log that is on its way.
+    /// How long messages wait for any other dependency, such as a record of another log.
     package var parkedPlaceMax = Duration.seconds(2)
 
-    /// The defaults.
     package init() {}
 }

@@ -8,15 +8,12 @@ package import MeshMembership
 package import MeshReplication
 package import MeshTrust
 
-/// A link's number on this node, never used twice by one process.
+/// Identifies a link on this node. The numbers increase, and a process never reuses one.
 package struct LinkID: Hashable, Comparable, Sendable {
-    /// Counts up.
     package let number: UInt64
 
-    /// Names a link.
     package init(_ number: UInt64) { self.number = number }
 
-    /// Earlier is less.
     package static func < (lhs: LinkID, rhs: LinkID) -> Bool { lhs.number < rhs.number }
 }
 
@@ -128,20 +125,18 @@ package enum Input: Sendable {
     case unlock(NodeID, host: String)
 }
 
-/// What is kept of a node over a restart.
+/// What the store remembers about another node across restarts.
 package struct KnownNode: Sendable {
-    /// Its certificate.
     package let certificate: Certificate
-    /// Where it was last met; nil if never, or if it dialled.
+    /// The address at which it was last reached; nil if this node has never reached it by a dial.
     package let address: Address?
-    /// The words with which it left; nil if it has not.
+    /// The signed presence with which it left the mesh; nil if it has not left.
     package let farewell: [UInt8]?
-    /// What it said last of itself, and how long ago; nil if that is not kept.
+    /// Its latest health report, if one is stored.
     package let report: (bytes: [UInt8], age: Duration)?
-    /// Certificates by earlier tickets.
+    /// Its certificates from earlier enrolment tickets.
     package let earlier: [Certificate]
 
-    /// Describes a node.
     package init(
         _ certificate: Certificate, address: Address? = nil, farewell: [UInt8]? = nil,
         report: (bytes: [UInt8], age: Duration)? = nil, earlier: [Certificate] = []
@@ -154,7 +149,7 @@ package struct KnownNode: Sendable {
     }
 }
 
-/// How a link came about.
+/// What the transport knows about a link's connection.
 package struct LinkOrigin: Sendable {
     /// The other end, `host:port`.
     package let remote: String
@@ -162,11 +157,11 @@ package struct LinkOrigin: Sendable {
     package let dialled: Address?
     /// Whether the peer is on a local segment.
     package internal(set) var isLocal: Bool
-    /// Whether that segment is one on which servers find each other: no tunnel, no loopback.
+    /// Whether discovery runs on that segment, which excludes tunnels and loopback.
     package let isHere: Bool
     /// The interface of that segment; nil if the peer is on none.
     package let interface: String?
-    /// The other end without its port, as it can be dialled; nil if it can't.
+    /// The host part of `remote`; nil if it cannot be dialled.
     package let host: String?
     /// A fresh random key, under which this node will receive the peer's datagrams.
     package let datagramKey: Bytes32
@@ -175,7 +170,6 @@ package struct LinkOrigin: Sendable {
     /// Whether this server pays for traffic to other sites.
     package let isMetered: Bool
 
-    /// Describes a link.
     package init(
         remote: String, dialled: Address?, isLocal: Bool, isHere: Bool = false,
         interface: String? = nil, host: String?, datagramKey: Bytes32, roundTrip: Duration = .zero,
@@ -197,24 +191,22 @@ package struct LinkOrigin: Sendable {
 package struct IngestTicket: Sendable {
     /// What the store is given. A parked message keeps the results of its verification here.
     package var received: ReceivedCommits
-    /// Its bytes as they came, to give back as credit.
+    /// The encoded size, which is returned to the peer as flow-control credit.
     package let byteCount: Int
 
-    /// What was sent.
     package var message: CommitsMessage { received.message }
 }
 
-/// How a turn of a comparison ended.
+/// The store's result for one turn of an anti-entropy round.
 package enum ComparisonResult: Sendable {
-    /// As the protocol says.
     case outcome(SyncSession.Outcome)
     /// The peer broke the protocol.
     case refused(SyncRefusal)
-    /// The index could not be read; nothing follows.
+    /// The index could not be read, so the round ends.
     case failed
 }
 
-/// What a node does: performed by the shell, in order.
+/// An action that the engine asks its host to perform. The host performs effects in order.
 package enum Effect: Sendable {
     case send(LinkID, LinkMessage)
     /// The link closes after the messages that are queued on it.
@@ -268,27 +260,25 @@ package enum Effect: Sendable {
 package enum HandOver: Sendable, Equatable {
     /// A peer was proven to hold everything that this node holds.
     case to(NodeID)
-    /// No peer was, and the operator wants it to leave even so.
+    /// No peer holds everything, but the operator has forced the departure.
     case toNobody
-    /// No peer was: what is only here would be lost.
+    /// No peer holds everything, so leaving would lose records.
     case refused
 }
 
 /// Something an operator should see in the log.
 package enum Notice: Sendable, CustomStringConvertible {
-    /// A link with a peer has ended, for a reason that its transport tells.
     case linkEnded(with: Certificate, CloseReason)
-    /// An author wrote two things in one place of its log.
+    /// An author has signed two commits with the same sequence number.
     case fork
-    /// A member is in another state; without a name where its certificate is not known.
+    /// A member has changed state. The name is nil if its certificate is unknown.
     case member(NodeID, name: String?, Member.State)
     /// This server was revoked, for a reason that the operator gave.
     case revoked(String)
-    /// Two nodes have joined with one ticket.
     case ticketUsedTwice(TicketDouble)
-    /// A box has called that waits to be approved.
+    /// A server has connected that an operator has yet to approve.
     case waitsForApproval(Certificate)
-    /// A locked server has got its key.
+    /// An escrowed storage key was returned to its owner.
     case keyHanded(Certificate)
     /// This server uses its own link to the centre, because data stalled at the gateway.
     case gatewayBypassed(name: String, reason: String)
@@ -297,7 +287,6 @@ package enum Notice: Sendable, CustomStringConvertible {
     /// A metered link was lost while idle, so the next one is pinged more often.
     case keepAliveShortened(to: Duration)
 
-    /// For a person.
     package var description: String {
         switch self {
         case .linkEnded(let peer, let reason):

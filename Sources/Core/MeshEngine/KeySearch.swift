@@ -5,47 +5,43 @@ internal import MeshCrypto
 package import MeshLink
 package import MeshTrust
 
-/// A server whose records are sealed looks for their key before it serves: the article
-/// `SealedRecords`.
+/// Fetches the storage key of a server whose records are encrypted at rest, before it starts.
 ///
-/// It dials whoever may keep it, asks, and goes on to the next. A new one has its key kept first.
+/// Peers hold the key in escrow. This state machine dials the candidates until one returns it. A
+/// new server instead looks for a peer that accepts its key. See the article `SealedRecords`.
 package struct KeySearch: Sendable {
-    /// What is wanted.
     package enum Want: Sendable {
-        /// The key of that name, back.
+        /// Retrieve the key with this hash.
         case key(Digest)
-        /// That somebody keeps this new one.
+        /// Have a peer store this new key.
         case keeper(of: Bytes32)
     }
 
-    /// What to do, in order.
     package enum Effect: Sendable, Equatable {
         case dial(Address)
         case send(LinkID, LinkMessage)
         case close(LinkID)
-        /// The key is there, and kept by somebody.
+        /// The search has succeeded: the key is known, and a peer holds it in escrow.
         case found(Bytes32)
-        /// A peer has handed over this server's certificate, with an operator's word for it.
+        /// A peer has sent this server's certificate with an operator's approval.
         case enrol(Certificate)
-        /// Something that an operator should know.
         case note(Notice)
     }
 
-    /// Why the search goes on.
+    /// Explains to the operator why the search has not succeeded.
     package enum Notice: Sendable, Equatable {
-        /// That peer has answered without the key.
+        /// The named peer has refused to return the key.
         case refused(LinkMessage.KeyRefusal, by: String)
-        /// This server was revoked: nobody will answer.
+        /// This server was revoked, so no peer will return the key.
         case revoked(reason: String)
     }
 
-    /// Most addresses that are dialled, but for those that were known from the start.
+    /// Limits the discovered addresses. Those passed to the initialiser do not count.
     package static let candidatesMax = 64
-    /// How often each, for the first minute, and from then on.
+    /// How often each address is dialled during the initial `fastPeriod`, and after it.
     package static let (pause, longPause) = (Duration.seconds(10), Duration.seconds(30))
-    /// How long the first minute is.
     package static let eager = Duration.seconds(60)
-    /// How long an answer may take.
+    /// How long a peer may take to respond.
     package static let patience = Duration.seconds(8)
 
     private struct Call {
@@ -58,16 +54,14 @@ package struct KeySearch: Sendable {
     private let want: Want
     private let begin: Instant
     private var known: [Address: Instant] = [:]
-    /// Where beacons say that a server is: when it is dialled next, and when it was heard last.
+    /// The addresses from beacons and referrals, with the next dial and the last sighting of each.
     private var heard: [Address: (due: Instant, last: Instant)] = [:]
     private var calls: [LinkID: Call] = [:]
     private var revoked: Set<NodeID> = []
     private var told: [Notice] = []
     private var isDone = false
 
-    /// Begins a search.
-    ///
-    /// - Parameter addresses: where keepers were last met.
+    /// - Parameter addresses: where the holders of the key were last reached.
     package init(
         _ want: Want, own: Certificate, root: RootDocument, addresses: [Address], now: Instant
     ) {
@@ -78,7 +72,7 @@ package struct KeySearch: Sendable {
         for address in addresses { known[address] = now }
     }
 
-    /// A server is said to be somewhere; of too many that which was silent longest goes.
+    /// Adds a discovered address. Beyond the limit, the least recently seen one is evicted.
     package mutating func hear(of address: Address, now: Instant) {
         if known[address] != nil { return }
         let due = heard[address]?.due ?? now
@@ -88,7 +82,6 @@ package struct KeySearch: Sendable {
         if let silent { heard[silent.key] = nil }
     }
 
-    /// Time went by.
     package mutating func tick(_ now: Instant) -> [Effect] {
         if isDone { return [] }
         var effects: [Effect] = []
@@ -108,7 +101,6 @@ package struct KeySearch: Sendable {
         return effects
     }
 
-    /// A link stands.
     package mutating func linkUp(
         _ id: LinkID, _ peer: Certificate, now: Instant
     ) -> [Effect] {
@@ -116,9 +108,9 @@ package struct KeySearch: Sendable {
         guard !isDone, peer.isApproved, !revoked.contains(peer.node), isKeeper || !own.isApproved
         else { return [.close(id)] }
         calls[id] = Call(certificate: peer, since: now)
-        // Who waits to be approved is handed that first, and nothing of it is heard before.
+        // Peers ignore the requests of an unapproved server, so it waits for its approval first.
         guard own.isApproved else { return [] }
-        // Another site's partition is told nothing. It sends a referral.
+        // A central server that does not serve this site gets no request. It sends a referral.
         guard peer.ticket.keepsKeys(of: own.ticket) else { return [] }
         switch want {
         case .key(let name): return [.send(id, .wantKey(name))]
@@ -126,10 +118,9 @@ package struct KeySearch: Sendable {
         }
     }
 
-    /// A link is gone.
     package mutating func linkDown(_ id: LinkID) { calls[id] = nil }
 
-    /// A peer said something; what is not of keys is not for now.
+    /// Handles a peer's message, and ignores those that do not concern the search.
     package mutating func receive(_ id: LinkID, _ bytes: [UInt8]) -> [Effect] {
         guard !isDone, let call = calls[id], let message = try? LinkMessage(decoding: bytes) else {
             return []
@@ -147,7 +138,7 @@ package struct KeySearch: Sendable {
             return [.close(id)]
         case (.key(let key), .key(let name)) where StorageSeal.name(of: key) == name,
             (.deposited(let name), .keeper(let key)) where StorageSeal.name(of: key) == name:
-            // What somebody says whom others have revoked meanwhile counts for nothing.
+            // The peer may have been revoked since it connected.
             guard own.isApproved, !revoked.contains(call.certificate.node) else { return [] }
             isDone = true
             return [.found(key), .send(id, .goodbye), .close(id)]
@@ -180,7 +171,7 @@ package struct KeySearch: Sendable {
         return note(.revoked(reason: revocation.reason))
     }
 
-    /// Each is told once.
+    /// Reports each notice only once.
     private mutating func note(_ notice: Notice) -> [Effect] {
         if told.contains(notice) || told.count >= Self.candidatesMax { return [] }
         told.append(notice)

@@ -39,7 +39,7 @@ struct Output {
     }
 }
 
-/// A peer's message that the engine punishes.
+/// A peer's misbehaviour, for which the engine may close the link.
 enum PeerFault: Error, Equatable {
     /// The message breaks the protocol. The event is counted, and the link closes at once.
     case violation(CloseReason, EngineEvent)

@@ -27,7 +27,7 @@ package enum StoreRequest: Sendable {
     case findEscrowedKey(LinkID, NodeID, Digest)
     /// Finds the complete commit with a sequence number, or the log's last for 0: `commitFound`.
     case findCommit(LinkID?, LogName, UInt64)
-    /// Counts the records of each scope: `holdingsCounted`.
+    /// Counts the records of each scope: `storeCounted`.
     case countHoldings
     /// Rewrites the live records whose signatures no linked server has any more. It leaves those of
     /// which the unreachable servers of these sites may know more.

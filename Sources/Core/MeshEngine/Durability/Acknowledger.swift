@@ -8,8 +8,8 @@ internal import MeshTrust
 
 /// Collects the replica acknowledgements that this server's writes wait for.
 ///
-/// A request is a `WantMessage`, and an acknowledgement is a signed `Holding`. `ReplicaWitness` is
-/// the other end. `Acknowledgements` decides when a level is reached.
+/// It sends an `AckRequest`, to which the peer's `AckResponder` responds with a signed
+/// `ReplicaAck`. `AckTracker` decides when a write has reached its durability level.
 struct Acknowledger {
     /// A later deadline needs no timer yet, because a tick of the engine comes first.
     private static let timerHorizon: Duration = .milliseconds(300)

@@ -49,10 +49,11 @@ struct DeliveryPolling {
 struct DeliveryTracker {
     /// Keeps a poll across a WAN link to about a kilobyte.
     private static let logsPerWANPoll: Int = 16
-    /// Other neighbours than the gateway are asked only about records of this age. Otherwise every
+    /// Neighbours other than the gateway are polled only for records of this age. Otherwise every
     /// write would cause a message between each pair of servers.
     private static let neighbourDelay: Duration = .seconds(2)
-    /// Saving costs four syncs. While confirmations flow, the centre repeats what a crash forgets.
+    /// Saving costs four disk syncs. It can be rare while the centre is reachable, because the
+    /// centre repeats the confirmations that a crash loses.
     private static let saveInterval: Duration = .seconds(300)
     /// When a record has waited this long, the centre may be unreachable after a crash too.
     private static let stallTime: Duration = .seconds(4)

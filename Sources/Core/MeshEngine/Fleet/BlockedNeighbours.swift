@@ -9,7 +9,7 @@ struct BlockedNeighbours {
 
     private var since: [NodeID: Instant] = [:]
 
-    /// - Returns: the lowest of `unlinked` that has been so throughout the delay.
+    /// - Returns: the lowest node that has been in `unlinked` for the whole of `delay`.
     mutating func observe(_ unlinked: [NodeID], now: Instant) -> NodeID? {
         let before = since
         since = Dictionary(unlinked.map { ($0, before[$0] ?? now) }) { first, _ in first }

@@ -43,9 +43,10 @@ extension CentreReach {
         func responds(_ member: Member) -> Bool {
             member.state == .alive && !member.isDoubtful && !overdue.contains(member.node)
         }
-        // A vouch outlives the link that brought it, and another site's server carries none of this
-        // site's records. So a voucher counts only if it is a neighbour with a working WAN path,
-        // and is linked with this server or still passes on the centre's reports.
+        // A voucher is a server that has gossiped that it reaches the centre. That statement
+        // outlives the link that brought it, and another site's server carries none of this site's
+        // records. So a voucher counts only if it is a neighbour with a working WAN path, and is
+        // linked with this server or still passes on the centre's reports.
         func relays(to centre: Member) -> [Member] {
             let isHeard: Bool =
                 reports.all[centre.node]?.isFresh(now: now) == true

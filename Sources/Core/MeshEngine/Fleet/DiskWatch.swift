@@ -17,7 +17,6 @@ package struct DiskWatch: Sendable {
         case reopen
     }
 
-    /// The result of a probe.
     package enum Outcome: Sendable {
         case accepted
         case refused

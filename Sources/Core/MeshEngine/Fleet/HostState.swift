@@ -11,18 +11,17 @@ package enum DiskCondition: Hashable, Sendable {
     case readOnly
 }
 
-/// The state of the host, which the shell measures and the engine reports.
+/// The state of the machine, which the runtime measures and the engine reports to peers.
 package struct HostState: Sendable {
-    /// The program's version, for people.
+    /// The program's version, for display.
     package var program: String = ""
-    /// The disk of the records; nil if its size is unknown.
+    /// The disk that holds the database; nil if its size is unknown.
     package var disk: ServerReport.Disk?
-    /// The shell posts a new state as soon as this changes, without waiting for the disk.
+    /// The runtime posts a new state as soon as this changes, without waiting for the disk.
     package var diskCondition: DiskCondition = .working
 
     /// Whether the process can open no file and accept no connection.
     package var lacksDescriptors: Bool = false
 
-    /// Creates the state of a host that has not been measured.
     package init() {}
 }

@@ -38,7 +38,8 @@ extension PurgeEvidence {
         settled = Set(done.map(\.node) + [links.own.node])
     }
 
-    /// A server that is away and has never reported holds nothing up: it may never come back.
+    /// Whether a member may run a release that cannot purge. An unreachable server that has never
+    /// reported does not block a purge, because it may never return.
     private static func mayBeOutdated(_ member: Member, report: ReportBook.Entry?) -> Bool {
         if member.isFormer { return false }
         guard let report else { return member.state != .away }

@@ -5,9 +5,8 @@ internal import MeshLink
 internal import MeshMembership
 internal import MeshTrust
 
-/// Signs this server's reports, and floods every server's reports to the peers that need them.
-///
-/// The article `ServerReports` has the rules.
+/// Signs this server's health reports, and floods every server's reports to the peers that need
+/// them. The article `ServerReports` has the rules.
 struct ReportGossip {
     private(set) var book: ReportBook
     private let ownNode: NodeID
@@ -74,7 +73,7 @@ struct ReportGossip {
         return !entries.isEmpty && !entries.contains { $0.isFresh(now: now) }
     }
 
-    /// Signs and floods a report, unless the book finds that none is due.
+    /// Signs and floods a report, if one is due.
     ///
     /// - Returns: whether the latest signed report has the health issues of `content`.
     mutating func publish(

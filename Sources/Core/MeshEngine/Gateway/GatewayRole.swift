@@ -6,12 +6,13 @@ internal import MeshLink
 internal import MeshMembership
 internal import MeshTrust
 
-/// Decides whether this server needs its own links to other sites, or relies on the gateway.
+/// Decides whether this server needs its own links to other sites, or relies on the gateway, which
+/// is the server that carries the site's WAN traffic.
 ///
 /// `Membership` elects the gateway. This type feeds the election with the state of this server's
 /// `Uplink`, and overrides it if `GatewayMonitor` finds that data stalls at the gateway.
 struct GatewayRole {
-    /// Records that are younger are in transit, and a slower gateway is not responsive.
+    /// Younger records count as in transit. A gateway with a longer round trip is unresponsive.
     private static let transitTime: Duration = .seconds(2)
     private static let noticeInterval: Duration = .seconds(2)
 
@@ -40,7 +41,7 @@ struct GatewayRole {
         return !(membership.hasPriorityOverGateway && uplink.mayReclaim(now: now))
     }
 
-    /// Closes the links that a relieved server leaves to its gateway.
+    /// Closes the links to other sites of a server that relies on its gateway.
     ///
     /// A central server keeps a site that its gateway does not reach, because a load balancer may
     /// send that site here every time. The servers of a partition have addresses of their own.

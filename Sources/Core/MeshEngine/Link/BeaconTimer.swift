@@ -2,18 +2,17 @@
 
 internal import MeshCore
 
-/// When the next beacon goes out, and which number it has.
+/// Schedules and numbers the multicast beacons by which servers discover each other on a LAN.
 ///
-/// The first follow each other quickly, so that servers that start together are linked at once and
-/// a segment is complete within a second. However many servers a segment has, it carries about
-/// three beacons a second.
+/// The first beacons follow each other quickly, so that servers that start together link within a
+/// second. Later the interval grows with the site, which sends at most about three a second.
 struct BeaconTimer {
     private var next: Instant
     private var sent: UInt64 = 0
 
     init(now: Instant) { next = now }
 
-    /// An interface or an address has come: it is told at once.
+    /// Makes the next beacon due at once, for example after the host has gained an address.
     mutating func hurry(now: Instant) { next = now }
 
     /// - Returns: the number of a beacon that is due; nil if none is.

@@ -3,53 +3,36 @@
 package import MeshCore
 package import MeshReplication
 
-/// Why an engine closes a link.
+/// Why a link was closed. `description` explains the cases that have no comment.
 package enum CloseReason: Hashable, Sendable {
-    /// This server was revoked.
     case selfRevoked
-    /// The peer was revoked.
     case peerRevoked
-    /// Another node used the peer's ticket, and was known here before.
     case ticketUsed
-    /// An operator has to approve one of the two.
+    /// An operator has yet to approve one of the two ends.
     case notApproved
-    /// Nothing has come for too long.
     case silence
-    /// Neighbours do not reach the peer, though its end of the link has not closed.
+    /// A peer of this site leaves a ping unanswered, although the connection is still open here.
     case endGone
-    /// The peer closes in good order.
     case goodbye
-    /// The members of the site take the peer for away.
+    /// The failure detector has declared the peer dead.
     case away
-    /// The same two servers have another link.
     case twin
-    /// There is no room for one more.
     case tooMany
-    /// Another server of this site keeps the site's links.
     case otherGateway
-    /// Another partition serves the site.
     case otherPartition
-    /// Nothing makes the two neighbours any more.
     case noNeighbour
-    /// A message could not be decoded.
     case malformed(Part, WireError)
-    /// The peer sends more records than it has room for.
     case overCredit
-    /// A turn came that nobody had asked for.
     case turnUnasked
-    /// A turn came before the one that begins a session.
     case turnTooEarly
-    /// More turns came than a session has at once.
     case turnsTooMany
-    /// The peer does not keep to the protocol of comparisons.
     case sync(SyncRefusal)
-    /// The peer keeps sending what does not verify.
     case strikes(Forgery)
-    /// The connection has ended below the engine. The words are for the log.
+    /// The transport has lost the connection. The text is for the log.
     case transport(String)
 
-    /// Whether the peer is taken for gone: what waits for it is thrown away. The system would send
-    /// it all once the line is back, though nobody listens, and the next link sends it again.
+    /// Whether to discard the data that is queued for the peer. The kernel would otherwise send it
+    /// when the network recovers, although nobody reads it and the next link sends it again.
     package var isOfGonePeer: Bool {
         switch self {
         case .silence, .endGone, .away: true
@@ -70,14 +53,13 @@ package enum CloseReason: Hashable, Sendable {
         case turn = "a sync message"
     }
 
-    /// What does not verify.
+    /// The kind of document whose signature is invalid. `holdings` are replica acknowledgements.
     package enum Forgery: String, Sendable {
         case records, certificates, revocations, holdings, reports
     }
 }
 
 extension CloseReason: CustomStringConvertible {
-    /// For a person.
     package var description: String {
         switch self {
         case .selfRevoked: "this server was revoked"

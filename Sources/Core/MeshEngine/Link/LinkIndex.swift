@@ -3,7 +3,7 @@
 internal import MeshCore
 internal import MeshTrust
 
-/// Finds links without a look at all of them, so that a message costs the same in any fleet.
+/// Indexes links by node and site, so that the cost of routing does not grow with the fleet.
 struct LinkIndex {
     /// By the peer's own site and by each site that it may read.
     private var bySite: [String: Set<LinkID>] = [:]

@@ -13,7 +13,8 @@ struct Link {
     fileprivate(set) var origin: LinkOrigin
     let since: Instant
     let isSameSite: Bool
-    /// Whether clients retry at the peer, which then needs superseded records for their keys.
+    /// Whether this server's clients may fail over to the peer. It then also needs superseded
+    /// records, to recognise their retries.
     let sharesClients: Bool
     /// Whether the transport interleaves scopes and lets control messages overtake them.
     let isMultiplexed: Bool

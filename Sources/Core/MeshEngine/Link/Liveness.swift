@@ -3,7 +3,8 @@
 internal import MeshCore
 internal import MeshLink
 
-/// Whether the other end of a link still answers, how fast, and what its clock shows.
+/// The keep-alive state of one link: when to ping, when to time out, and the measured round trip
+/// and clock offset.
 struct Liveness {
     /// How long a metered peer may be silent before records for it are followed by a ping.
     private static let unconfirmedSilence: Duration = .seconds(10)
@@ -11,9 +12,9 @@ struct Liveness {
     /// The user records that the link has carried to the peer.
     var recordsSent: UInt64 = 0
     private var recordsSentWhenHeard: UInt64 = 0
-    /// When anything came last.
+    /// When any bytes last arrived.
     private(set) var lastHeard: Instant
-    /// When a whole message came last.
+    /// When a complete message last arrived.
     private var lastMessage: Instant
     /// The last three round trips, oldest first.
     private var samples: [Duration] = []
@@ -23,10 +24,9 @@ struct Liveness {
     var keepAlive: KeepAliveInterval?
     /// Whether this end has broken the silence since `lastHeard`, which also refreshes a NAT.
     private var hasSent = false
-    /// How far the peer's clock is before this host's; nil if it has not told.
+    /// How far the peer's clock is ahead of this host's; nil until the peer has sent its time.
     private(set) var clockOffset: Duration?
     private var nextPing: Instant
-    /// When a round trip was last measured, or begun to be.
     private var lastPing: Instant?
     /// Unanswered pings, oldest first. On a slow link several are under way.
     private var pings: [(number: UInt64, at: Instant)] = []
@@ -44,7 +44,6 @@ struct Liveness {
         nextPing = now
     }
 
-    /// A message came from the peer.
     mutating func heard(now: Instant) {
         progressed(now: now)
         lastMessage = now
@@ -57,7 +56,7 @@ struct Liveness {
         recordsSentWhenHeard = recordsSent
     }
 
-    /// A message went to the peer. A ping ends a silence, and the answer to one begins it.
+    /// Records a sent message. Keep-alive messages delimit an idle period, so they do not count.
     mutating func sent(_ message: LinkMessage) {
         switch message {
         case .ping, .pong, .clock: break
@@ -71,7 +70,7 @@ struct Liveness {
         return max(least, min(typical * 40, .seconds(120)))
     }
 
-    /// Something makes it likely that the peer is gone: it is asked at once.
+    /// Makes a ping due at once, because the peer may be unreachable.
     mutating func hurry(now: Instant) {
         nextPing = now
         lastPing = nil
@@ -80,10 +79,10 @@ struct Liveness {
     /// Discards the measured offset, after this host's clock was set.
     mutating func forgetClock() { clockOffset = nil }
 
-    /// Why the link should end; nil if it should not.
+    /// Returns why the link should close, or nil if it should stay open.
     ///
-    /// - Parameter isNear: whether the peer is of the same site. Neighbours are probed by datagrams
-    ///   every second or so; their links need little more, but must answer a ping soon.
+    /// Peers of the same site are probed by datagrams about once a second. Their links may
+    /// therefore be silent for longer, but must respond to a ping sooner.
     func verdict(isNear: Bool, _ tuning: EngineTuning, now: Instant) -> CloseReason? {
         let silence = isMetered ? tuning.meteredSilenceMax : tuning.silenceMax
         if now.since(lastHeard)
@@ -99,13 +98,13 @@ struct Liveness {
         return nil
     }
 
-    /// Whether the peer leaves a ping unanswered for longer than lines take: it may be gone.
+    /// Whether a pong is later than network delay explains.
     func isOverdue(_ tuning: EngineTuning, now: Instant) -> Bool {
         guard let unanswered, lastHeard < unanswered.at else { return false }
         return now.since(unanswered.at) > max(tuning.answerPatience, (roundTrip ?? estimate) * 4)
     }
 
-    /// Whether a ping or an end of the link is due.
+    /// Whether a ping is due or the link has timed out.
     func isDue(isNear: Bool, _ tuning: EngineTuning, now: Instant) -> Bool {
         nextPing <= now || needsConfirmation(now: now)
             || verdict(isNear: isNear, tuning, now: now) != nil
@@ -117,15 +116,15 @@ struct Liveness {
             && now.since(lastHeard) >= Self.unconfirmedSilence
     }
 
-    /// The number of a ping that is due now; nil if none is.
+    /// Returns the number of the ping to send now, if one is due.
     ///
-    /// A peer that was just heard is there, and its own pings show it as well as answers do; it is
-    /// asked now and then how far it is.
+    /// Any message shows that the peer is alive, so an active peer is pinged only occasionally, to
+    /// measure the round trip.
     mutating func ping(
         isNear: Bool, _ tuning: EngineTuning, _ entropy: inout SeededGenerator, now: Instant
     ) -> UInt64? {
         guard nextPing <= now || needsConfirmation(now: now) else { return nil }
-        // What is unanswered on a link is not lost: to ask again would only forget since when.
+        // The link is reliable, so a second ping would only restart the timeout.
         if let unanswered, lastHeard < unanswered.at { return nil }
         if needsConfirmation(now: now) { hurry(now: now) }
         let pause = pause(isNear: isNear, tuning, &entropy)
@@ -153,9 +152,7 @@ struct Liveness {
         return entropy.jittered(interval * (isNear ? tuning.nearFactor : 1), by: 0.2)
     }
 
-    /// The peer answers a ping.
-    ///
-    /// - Returns: false if this end did not ask.
+    /// - Returns: false if the pong matches no outstanding ping.
     mutating func pong(_ number: UInt64, now: Instant) -> Bool {
         guard let index = pings.firstIndex(where: { $0.number == number }) else { return false }
         samples = samples.suffix(2) + [now.since(pings[index].at)]
@@ -163,12 +160,12 @@ struct Liveness {
         return true
     }
 
-    /// The peer says what its clock shows: milliseconds since 1970, as is this host's.
+    /// Updates the clock offset. Both times are in milliseconds since 1970.
     mutating func clock(_ theirs: UInt64, ours: UInt64) {
         clockOffset = Self.difference(theirs, ours) + (samples.last ?? .zero) / 2
     }
 
-    /// Clocks of hosts may show anything; a difference beyond a century is a century.
+    /// Clamps the difference to a century, because a peer can send any value.
     private static func difference(_ one: UInt64, _ other: UInt64) -> Duration {
         let most: UInt64 = 3_155_760_000_000
         let gap = min(one > other ? one - other : other - one, most)

@@ -2,13 +2,11 @@
 
 internal import MeshCore
 
-/// Messages of a peer that did not verify within the last minute.
+/// Counts a peer's messages with invalid signatures, in a sliding window of one minute.
 struct Strikes {
     private var at: [Instant] = []
 
-    /// One more.
-    ///
-    /// - Returns: how many there were in the last minute.
+    /// Records one such message, and returns the count within the window.
     mutating func add(now: Instant) -> Int {
         at = at.filter { now.since($0) < .seconds(60) } + [now]
         return at.count

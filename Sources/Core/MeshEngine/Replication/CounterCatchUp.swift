@@ -6,7 +6,8 @@ internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Decides when a server that may lack sales has received them, and may use or inherit rights.
+/// Decides when a new or restored server has received all sales (decrements of bounded counters).
+/// Until then it must not use or inherit the rights to decrement, or it could spend them twice.
 ///
 /// Any holder of a scope may have the only copy of a sale, so the server waits for each. See
 /// "Catching up" in the article `CounterFormat`. A nil scope stands for all scopes.

@@ -6,7 +6,8 @@ internal import MeshMembership
 package import MeshReplication
 internal import MeshTrust
 
-/// A refusal that waits until every neighbour has stored its fence.
+/// One attempt to store a fence at every neighbour. A fence names a client's request that must
+/// never be applied, so that a refusal is final even if the client has also tried another server.
 package struct FenceRound: Sendable {
     let number: UInt64
     let fence: RequestFence

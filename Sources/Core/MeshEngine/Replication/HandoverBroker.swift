@@ -6,7 +6,11 @@ internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Gathers what `RightsHandover` needs to know about the links, and sends its moves to the store.
+/// Drives the handover by which a stopping server lends its share, which is its rights to decrement
+/// bounded counters, to another server of its site.
+///
+/// `RightsHandover` has the rules. This type gives it the state of the links, and sends the
+/// resulting moves to the store.
 struct HandoverBroker {
     private static let repeatInterval: Duration = .seconds(1)
     /// Rounds are requested only this long after a change, since a share may wait for days.

@@ -5,7 +5,11 @@ internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Keeps the `RightsDirectory` up to date with the membership, and emits each change for the store.
+/// Keeps the `RightsDirectory`, which lists the servers that can hold rights to decrement bounded
+/// counters, up to date with the membership. Each change is also emitted for the store.
+///
+/// An operator can *release* the rights of a server that is switched off. A successor in its site
+/// then *claims* them by writing records. A *sale* is a decrement that spends rights.
 struct RightsHolders {
     /// How long a server that starts waits for a neighbour to link.
     private static let linkTimeout: Duration = .seconds(3)
@@ -87,7 +91,8 @@ struct RightsHolders {
         func isInSync(_ link: Link) -> Bool {
             Self.isInSync(link, replicator: replicator, now: now)
         }
-        // Only the heir is sure to have all claims. Others act for it, as it may predate releases.
+        // Only the successor is sure to have all claims. Other servers end a release on its behalf,
+        // because its version may not support releases.
         func hasHeirsClaims() -> Bool {
             guard let heir = directory.heir, heir.node != own.node else { return true }
             return heir.state == .alive && links.link(to: heir.node).map(isInSync) == true
@@ -114,7 +119,7 @@ struct RightsHolders {
         return now.since(link.since) >= settlingTime && replicator.isSettled(link.id)
     }
 
-    /// A server that dies may have sent its last sales to only one neighbour. Its likely heir
+    /// A server that dies may have sent its last sales to only one neighbour. Its likely successor
     /// fetches them at once, because the next regular round could come after a release.
     private mutating func collectLastSales(links: LinkTable, replicator: inout Replicator) {
         let running: [NodeID] = directory.servers(of: own.ticket.site)

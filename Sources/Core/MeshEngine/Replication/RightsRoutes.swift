@@ -6,8 +6,8 @@ internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Finds the next hops of a request for rights: up through the gateway, across the partitions of
-/// the centre, and down into the holder's site.
+/// Routes a request for the rights to decrement a bounded counter to the server that holds them: up
+/// through the gateway, across the partitions of the centre, and down into the holder's site.
 struct RightsRoutes {
     let links: LinkTable
     let membership: Membership

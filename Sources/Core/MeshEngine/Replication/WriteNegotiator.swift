@@ -6,8 +6,11 @@ internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Obtains what a write needs from other servers before it is decided: counter rights to apply it,
-/// or fences to refuse it. Neither waits for a server whose rights an operator has released.
+/// Obtains what a write needs from other servers before it is decided.
+///
+/// To decrement a bounded counter it needs rights, a part of the counter's value. To be refused for
+/// good it needs fences, the neighbours' promises never to apply the same request. Neither waits
+/// for a server that an operator has declared switched off by releasing its rights.
 struct WriteNegotiator {
     private var rights: RightsBroker
     private var catchUp: CounterCatchUp = CounterCatchUp()

@@ -20,7 +20,7 @@ package struct ClockReading: Sendable {
     package let wall: UInt64
     package let at: Instant
     package let standing: ClockStanding
-    /// Whether the centre's time, direct or relayed, decided the standing.
+    /// Whether the centre's time, direct or relayed, decided the status.
     package let isJudgedByCentre: Bool
 }
 

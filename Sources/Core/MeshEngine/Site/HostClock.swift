@@ -2,12 +2,12 @@
 
 internal import MeshCore
 
-/// What this host's clock shows, and whether its peers say that it is wrong.
+/// This host's wall clock, and its error according to the peers' clocks.
 ///
 /// Alarms and schedules follow `verdict`. The timestamps of records are corrected only by a
 /// majority of at least two peers, so that one wrong centre cannot move them.
 struct HostClock {
-    /// A difference that nobody needs to hear of.
+    /// Clocks that differ by no more than this agree.
     static let tolerance = Duration.seconds(120)
     /// How long peers get to answer after a start, or after the clock was set.
     static let checkTimeout = Duration.seconds(15)
@@ -22,9 +22,9 @@ struct HostClock {
     private(set) var witnessedSince: Instant?
     private var correction = Duration.zero
 
-    /// The host's clock shows so many milliseconds since 1970.
+    /// Records a reading of the wall clock, in milliseconds since 1970.
     ///
-    /// - Returns: whether somebody has set it: what peers said of it holds no more.
+    /// - Returns: whether the clock has jumped, which invalidates the offsets measured so far.
     mutating func shows(_ wall: UInt64, now: Instant) -> Bool {
         defer { shown = (wall, now) }
         let isSet = self.wall(now: now).map { max(wall, $0) - min(wall, $0) > 10_000 } ?? false
@@ -34,7 +34,8 @@ struct HostClock {
         return isSet
     }
 
-    /// If every witness leaves before there is a verdict, the wait starts again with the next one.
+    /// A witness is a peer whose clock offset is known. If all of them disconnect before there is a
+    /// verdict, the wait starts again with the next one.
     mutating func noteWitnesses(areAny: Bool, now: Instant) {
         if areAny {
             witnessedSince = witnessedSince ?? now
@@ -43,7 +44,7 @@ struct HostClock {
         }
     }
 
-    /// What it shows now; nil if it was never read.
+    /// The wall time, extrapolated from the last reading; nil before the first.
     func wall(now: Instant) -> UInt64? {
         shown.map { $0.wall &+ UInt64(now.since($0.at).nanoseconds / 1_000_000) }
     }
@@ -66,10 +67,10 @@ struct HostClock {
         return sorted[sorted.count / 2]
     }
 
-    /// Works out the correction of timestamps.
+    /// Computes the correction of record timestamps.
     ///
-    /// - Parameter offsets: how far each peer's clock is before this host's.
-    /// - Returns: the correction, where it has changed by more than a second.
+    /// - Parameter offsets: how far each peer's clock is ahead of this host's.
+    /// - Returns: the new correction, if it has changed by more than a second.
     mutating func judge(_ offsets: [Duration]) -> Duration? {
         let wanted = .zero - (Self.error(by: offsets) ?? .zero)
         let change = wanted - correction

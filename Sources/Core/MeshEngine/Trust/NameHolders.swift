@@ -3,7 +3,8 @@
 internal import MeshCore
 internal import MeshTrust
 
-/// Who has each name of each site: of those with a ticket for it the one with the newest.
+/// Assigns each server name of a site to the node with the newest enrolment ticket for that name.
+/// This is how a replacement takes over from the server that it replaces.
 struct NameHolders {
     private struct Name: Hashable, CustomStringConvertible {
         let site: String
@@ -17,25 +18,25 @@ struct NameHolders {
         }
     }
 
-    /// The newest ticket that a node has shown. What it was called before is free.
+    /// The newest ticket that a node has presented. It frees the name of any earlier ticket.
     private struct Claim {
         let serial: [UInt8]
-        /// Nil where the ticket gives no name any more.
+        /// Nil if the ticket was cancelled or the name was released.
         var name: Name?
     }
 
-    /// What became of names.
+    /// The side effects of a claim.
     struct Change: Equatable {
-        /// Who has none, because another has it by a later ticket.
+        /// The node that loses the name to a later ticket.
         var loser: NodeID?
-        /// Who has its name back, because the other has it no more.
+        /// The node that regains a name that the claimant has given up.
         var heir: NodeID?
     }
 
     private var newest: [NodeID: Claim] = [:]
     private var holders: [Name: NodeID] = [:]
 
-    /// What a node is called; nil where it has no name.
+    /// Returns `SITE/NAME`, or nil if the node claims no name.
     func name(of node: NodeID) -> String? { newest[node]?.name?.description }
 
     /// The serial of a node's newest ticket.
@@ -46,9 +47,9 @@ struct NameHolders {
         newest[node]?.name.map { holders[$0] == node } ?? false
     }
 
-    /// A member shows its ticket.
+    /// Records the ticket in a member's certificate.
     ///
-    /// - Parameter isCancelled: whether the ticket gives nobody a name any more.
+    /// - Parameter isCancelled: whether the ticket was revoked, so that it grants no name.
     mutating func claim(_ card: Certificate, isCancelled: Bool = false) -> Change {
         let serial = card.ticket.serial
         var change = Change()
@@ -69,19 +70,17 @@ struct NameHolders {
         return change
     }
 
-    /// Whether a certificate is by a later ticket than all that its node has shown.
+    /// Whether a certificate's ticket is later than all that its node has presented.
     func isNewer(_ card: Certificate) -> Bool {
         newest[card.node].map { $0.serial.lexicographicallyPrecedes(card.ticket.serial) } ?? true
     }
 
-    /// Whether the newest ticket that a node has shown is none of these.
+    /// Whether the newest ticket that a node has presented is none of these.
     func hasNewer(_ node: NodeID, than serials: [[UInt8]]) -> Bool {
         newest[node].map { !serials.contains($0.serial) } ?? false
     }
 
-    /// A node may have no name any more.
-    ///
-    /// - Returns: who has its name back by that; nil if nobody has.
+    /// Withdraws a node's claim, and returns the node that regains the name, if any does.
     mutating func release(_ node: NodeID) -> NodeID? {
         guard let name = newest[node]?.name else { return nil }
         newest[node]?.name = nil
@@ -92,7 +91,7 @@ struct NameHolders {
         return heir
     }
 
-    /// The node that has a node's name now; nil if it has it itself, or nobody has.
+    /// The other node that now holds a certificate's name, if there is one.
     func successor(of card: Certificate) -> NodeID? {
         holders[Name(card.ticket)].flatMap { $0 == card.node ? nil : $0 }
     }

@@ -3,31 +3,26 @@
 internal import MeshCore
 package import MeshTrust
 
-/// Which node used each ticket, and which tickets were revoked.
+/// Records which node used each enrolment ticket, and which tickets were revoked.
 ///
-/// A ticket is for one node. Of two that used the same one, a copy was made: this server links with
-/// the one that it knew first, and says so. Which of them is the thief only people can tell, and a
-/// revocation names it.
+/// A ticket admits one node, so a second user means that it was copied. This server links with the
+/// node that it saw first, and reports both. Only an operator can tell which one to revoke.
 struct TicketUses {
-    /// What a ticket says of the node that shows it.
     enum Claim: Equatable {
-        /// No other node has shown it here.
+        /// No other node has presented the ticket here.
         case only
-        /// Another was here first, with this certificate.
+        /// Another node presented the ticket first, in this certificate.
         case after(Certificate)
     }
 
-    /// Most double uses that are remembered, to be shown.
     static let shownMax = 64
 
     private var first: [[UInt8]: Certificate] = [:]
     private var revocations: [[UInt8]: Revocation] = [:]
-    /// Nodes that showed a ticket that another had used before, with the certificates of both.
+    /// The reused tickets that are reported to the operator, by the node that came second.
     private(set) var doubles: [NodeID: TicketDouble] = [:]
 
-    /// A node shows its certificate.
-    ///
-    /// - Returns: whether it is the only one with its ticket; whether that it is not is news.
+    /// Records the use of a certificate's ticket. `isNew` is true if that adds a reuse to report.
     mutating func claim(_ card: Certificate) -> (claim: Claim, isNews: Bool) {
         guard let holder = first[card.ticket.serial], holder.node != card.node else {
             first[card.ticket.serial] = card
@@ -38,9 +33,7 @@ struct TicketUses {
         return (.after(holder), isNews)
     }
 
-    /// A revocation names tickets: nobody is a member by them any more.
-    ///
-    /// - Returns: the nodes that are known to have used one.
+    /// Revokes the tickets that a revocation lists, and returns the nodes known to have used them.
     mutating func revoke(_ revocation: Revocation) -> [NodeID] {
         for serial in revocation.serials where revocations[serial] == nil {
             revocations[serial] = revocation
@@ -50,13 +43,11 @@ struct TicketUses {
             + doubles.filter { named.contains($0.value.second.ticket.serial) }.map(\.key)
     }
 
-    /// The revocation that names a ticket.
     func revocation(of ticket: Ticket) -> Revocation? { revocation(of: ticket.serial) }
 
-    /// The revocation that names a ticket by its serial.
     func revocation(of serial: [UInt8]) -> Revocation? { revocations[serial] }
 
-    /// A node was revoked: its tickets are another's who used them too.
+    /// Passes a revoked node's tickets to another node that has used them, if there is one.
     mutating func release(_ node: NodeID) {
         doubles[node] = nil
         for (serial, card) in first where card.node == node {
@@ -70,14 +61,12 @@ struct TicketUses {
 
 /// Two nodes that used one ticket.
 package struct TicketDouble: Hashable, Sendable {
-    /// The one that this server knew first; it links with this one.
+    /// The node that this server saw first, and with which it links.
     package let first: Certificate
-    /// The other.
     package let second: Certificate
 }
 
 extension TicketDouble: CustomStringConvertible {
-    /// Both, by name and identity, for a person.
     package var description: String {
         let ticket = second.ticket
         return "two servers joined with the ticket of \(ticket.node) at \(ticket.site): "

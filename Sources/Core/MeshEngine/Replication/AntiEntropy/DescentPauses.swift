@@ -2,14 +2,16 @@
 
 internal import MeshCore
 
-/// The scopes whose digest trees are not descended on one link for now.
+/// The scopes for which anti-entropy on one link temporarily skips the descent, which is the
+/// level-by-level comparison of Merkle trees.
 ///
-/// A peer that cannot purge keeps records that this server discards. Their trees never agree, and
-/// every descent transfers those records again. Descents also repair corruption, so they resume.
+/// A peer on an older release keeps records that this server has purged. Their trees never agree,
+/// and every descent transfers those records again. Descents also repair corruption, so each pause
+/// expires.
 struct DescentPauses {
     static let length = Duration.seconds(6 * 3600)
 
-    /// The scopes that the link shares bound this.
+    /// When each pause ends. There is at most one entry for each scope that the link shares.
     private var ends: [Scope: Instant] = [:]
 
     /// Begins a pause, unless one is under way.

@@ -3,8 +3,9 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// The runs pushed since the current comparison began. The peer's frontiers may not include them
-/// yet, and sending a large commit twice costs minutes on a slow link.
+/// The range of each log that was pushed to a peer during the current anti-entropy round. The
+/// peer's frontiers may not include it yet, and sending a large commit twice costs minutes on a
+/// slow link.
 struct PushedRuns {
     private static let logsMax = 256
 

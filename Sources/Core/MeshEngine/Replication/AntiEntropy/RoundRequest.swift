@@ -2,33 +2,31 @@
 
 internal import MeshCore
 
-/// Coalesces the requests for an early round, which each gap in a log causes.
+/// Coalesces and rate-limits the requests for an early anti-entropy round. Every gap in a log
+/// causes one.
 struct RoundRequest {
     private var isOpen = false
     private var granted: Instant?
 
-    /// Something is missing.
     mutating func open() { isOpen = true }
 
-    /// Whether a comparison is to begin for it.
     func isDue(pause: Duration, now: Instant) -> Bool {
         isOpen && (granted.map { now.since($0) >= pause } ?? true)
     }
 
-    /// One begins.
+    /// Closes the request, because a round begins.
     mutating func grant(now: Instant) {
         isOpen = false
         granted = now
     }
 }
 
-/// How many of the windows that cover all scopes were equal, one after the other.
+/// Counts the consecutive rounds that found both ends equal. Each round compares one window (a
+/// subset) of the scopes, so the ends are in sync only once all windows were equal in a row.
 struct Coverage {
     private var equal = 0
 
-    /// A window is equal.
-    ///
-    /// - Returns: whether all are.
+    /// Counts an equal window, and returns whether that completes all `windows`.
     mutating func add(of windows: Int) -> Bool {
         equal += 1
         guard equal >= windows else { return false }
@@ -36,6 +34,5 @@ struct Coverage {
         return true
     }
 
-    /// A window differs.
     mutating func restart() { equal = 0 }
 }

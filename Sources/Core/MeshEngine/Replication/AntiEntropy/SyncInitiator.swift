@@ -5,58 +5,53 @@ internal import MeshReplication
 
 /// The state machine for anti-entropy on a link that this server has dialled.
 ///
-/// In a round, the initiator sends turns until it knows the differences. Both ends then send what
-/// the other lacks. The round ends when the store has ingested it all. Rounds follow each other as
-/// one *comparison* for as long as they transfer anything.
+/// In a round, the initiator sends turns (messages with digests) until it knows the differences.
+/// Both ends then send what the other lacks, followed by `syncEnd`. The round ends when the store
+/// has ingested it all. Rounds follow each other at once for as long as they transfer anything.
 struct SyncInitiator {
     private enum Phase {
-        /// No comparison goes on; the next begins then by itself.
+        /// The next periodic round begins at `until`.
         case resting(until: Instant)
-        /// The index is read for this end's next turn.
+        /// The store is computing this end's next turn.
         case reading
-        /// A turn went out, and its answer has not come.
         case asked(SyncSession)
-        /// Nothing is left to ask; what the peer lacks goes out.
+        /// The differences are known, and this end is sending what the peer lacks.
         case sending
-        /// All of that went out; the peer is still sending.
+        /// This end has sent `syncEnd`, and the peer is still sending.
         case ending
-        /// The peer has sent everything; part of it is not judged yet.
+        /// The peer has sent everything, but the store has not processed all of it.
         case judging
     }
 
-    /// What follows.
+    /// What the caller has to do next.
     enum Next: Equatable {
-        /// This end waits: for the peer, the store or its own streams.
+        /// Wait for the peer, the store or this end's streams.
         case wait
-        /// The next round begins.
+        /// Begin another round at once.
         case begin
-        /// A turn goes to the peer.
         case ask(SyncTurn)
-        /// No comparison goes on any more.
+        /// Call `scheduleNext`.
         case rest
     }
 
-    /// What a message of the peer is.
+    /// Classifies a response of the peer.
     enum Arrival {
-        /// The answer to the turn that is out.
         case answer(to: SyncSession)
-        /// An answer to what was given up.
+        /// It belongs to an abandoned round.
         case late
-        /// Nothing had asked for it.
         case unasked
     }
 
     private var phase: Phase
     private var rounds = 0
-    /// Since when comparisons lead to nothing; nil while they succeed.
+    /// Since when rounds have failed to bring both ends in sync; nil while they succeed.
     private var fruitlessSince: Instant?
     private var hasMoved = false
     private var hasHeldLogs = false
-    /// Answers and ends that are still to come for what was given up: each turn is answered once
-    /// and in order, and so is each end.
+    /// The responses and `syncEnd` messages still due for abandoned rounds. Counting them is
+    /// enough, because the peer responds to each message once and in order.
     private var late = (answers: 0, ends: 0)
     private var lastProgress: Instant
-    /// How many rounds were begun on this link.
     private(set) var begun = 0
 
     init(now: Instant) {
@@ -64,20 +59,16 @@ struct SyncInitiator {
         lastProgress = now
     }
 
-    /// Whether no comparison goes on.
     var isResting: Bool { if case .resting = phase { true } else { false } }
 
-    /// Whether what the peer lacks goes out, after which this end is to say so.
     var isSending: Bool { if case .sending = phase { true } else { false } }
 
-    /// Whether a comparison is due by itself.
     func isDue(now: Instant) -> Bool {
         if case .resting(let until) = phase { until <= now } else { false }
     }
 
-    /// Begins a round.
     mutating func begin(now: Instant) {
-        precondition(isResting, "one comparison at a time")
+        precondition(isResting, "a round is already in progress")
         phase = .reading
         begun += 1
         hasMoved = false
@@ -85,13 +76,11 @@ struct SyncInitiator {
         lastProgress = now
     }
 
-    /// Something of the peer came, or room for it: it is at work.
+    /// Restarts the timeout, because the peer has sent data or credit.
     mutating func progressed(now: Instant) { lastProgress = now }
 
-    /// Records came that were new here.
     mutating func moved() { hasMoved = true }
 
-    /// An answer came; one to the turn that is out is to be compared.
     mutating func answered(now: Instant) -> Arrival {
         if late.answers > 0 {
             late.answers -= 1
@@ -103,13 +92,14 @@ struct SyncInitiator {
         return .answer(to: session)
     }
 
-    /// The index was read, and the session says what it leads to.
+    /// Takes the store's result for a turn.
     ///
-    /// - Parameter areAllEqual: whether all windows of scopes are equal, this one the last of them.
+    /// - Parameter areAllEqual: whether every window of scopes has now been found equal. One round
+    ///   compares one window.
     mutating func compared(
         _ session: SyncSession, _ outcome: SyncSession.Outcome, areAllEqual: Bool
     ) -> Next {
-        precondition(isReading, "what was compared was asked for")
+        precondition(isReading, "no turn was being computed")
         if !outcome.streams.isEmpty { hasMoved = true }
         if outcome.held > 0 { hasHeldLogs = true }
         if outcome.isInStep {
@@ -128,19 +118,17 @@ struct SyncInitiator {
 
     /// The index could not be read.
     mutating func failed() -> Next {
-        precondition(isReading, "what failed was asked for")
+        precondition(isReading, "no turn was being computed")
         return .rest
     }
 
-    /// All that the peer lacks went out.
+    /// Call this when everything that the peer lacks has been sent.
     mutating func sentAll() {
-        precondition(isSending, "what was sent was to be sent")
+        precondition(isSending, "the round was not sending")
         phase = .ending
     }
 
-    /// The peer has sent everything that was asked for.
-    ///
-    /// - Returns: whether that was to be expected now.
+    /// Takes the peer's `syncEnd`, and returns whether it belongs to the current round.
     mutating func heardEnd() -> Bool {
         if late.ends > 0 {
             late.ends -= 1
@@ -151,20 +139,18 @@ struct SyncInitiator {
         return true
     }
 
-    /// Everything that came has been judged.
+    /// Call this when the store has processed everything that the peer has sent.
     mutating func judged(_ tuning: EngineTuning) -> Next {
         guard case .judging = phase else { return .wait }
         rounds += 1
         if hasMoved, rounds < tuning.roundsMax { return over(.begin) }
         rounds = 0
-        // Logs that are held have a back-off of their own: the others do not wait with them.
+        // Paused logs have their own back-off, and must not delay the rounds for other logs.
         fruitlessSince = hasHeldLogs ? nil : fruitlessSince ?? lastProgress
         return .rest
     }
 
-    /// Gives up a comparison that the peer leaves unanswered.
-    ///
-    /// - Returns: whether one was given up.
+    /// Abandons the round if the peer has been silent for too long, and returns whether it did.
     mutating func giveUp(after silence: Duration, now: Instant) -> Bool {
         guard now.since(lastProgress) > silence else { return false }
         switch phase {
@@ -177,9 +163,9 @@ struct SyncInitiator {
         return true
     }
 
-    /// Rests: longer by the time for which comparisons have led to nothing.
+    /// Schedules the next round. The interval grows by the time for which rounds have been failing.
     ///
-    /// Their number would be the wrong measure: a disk that is full for seconds causes dozens.
+    /// A count of failures would back off too far: a disk that is full for seconds causes dozens.
     mutating func rest(
         _ tuning: EngineTuning, _ entropy: inout SeededGenerator, now: Instant
     ) {

@@ -3,37 +3,32 @@
 internal import MeshReplication
 
 /// The state machine for anti-entropy on a link that the peer has dialled. It responds to each turn
-/// once and in order, and confirms the end of a round after it has sent the requested commits.
+/// (a message with digests) once and in order, and confirms the end of a round after it has sent
+/// the requested commits.
 struct SyncResponder {
     private enum Phase {
-        /// No comparison goes on.
         case resting
-        /// The index is read for an answer; turns that came meanwhile wait.
+        /// The store is computing a response. Turns that arrive meanwhile are queued.
         case reading(waiting: [SyncTurn])
-        /// An answer went out, and another turn or an end is to come.
+        /// A response was sent, and the peer will send another turn or `syncEnd`.
         case answered(SyncSession)
     }
 
-    /// What a turn is.
+    /// How a received turn relates to the current round.
     enum Arrival {
-        /// The first of a comparison.
         case begins(SyncTurn)
-        /// The next of one.
         case goesOn(SyncSession, SyncTurn)
-        /// It waits for the turn before it.
         case waits
         /// The peer breaks the protocol.
         case refused(CloseReason)
     }
 
     private var phase = Phase.resting
-    /// Ends of the peer that are not answered yet.
+    /// The number of the peer's `syncEnd` messages that this end has yet to confirm.
     private var endsDue = 0
 
-    /// Whether no comparison goes on.
     var isResting: Bool { if case .resting = phase { true } else { false } }
 
-    /// A turn came.
     mutating func receive(_ turn: SyncTurn, limits: EngineLimits) -> Arrival {
         switch phase {
         case .reading(var waiting):
@@ -51,13 +46,12 @@ struct SyncResponder {
         }
     }
 
-    /// An answer is ready.
+    /// Records that a response was sent, and returns the next queued turn, if there is one.
     ///
-    /// - Parameter session: goes on with the next turn; nil if none is to come.
-    /// - Returns: the turn that waited for it; nil if none did.
+    /// - Parameter session: the state for the next turn; nil if the round needs no further turn.
     mutating func answered(_ session: SyncSession?, limits: EngineLimits) -> Arrival? {
         guard case .reading(let waiting) = phase else {
-            preconditionFailure("what was compared was asked for")
+            preconditionFailure("no response was being computed")
         }
         phase = session.map(Phase.answered) ?? .resting
         guard let first = waiting.first else { return nil }
@@ -66,9 +60,7 @@ struct SyncResponder {
         return arrival
     }
 
-    /// The peer has sent everything, and wants to hear when this end has.
-    ///
-    /// - Returns: false if as many ends are due already as turns may wait.
+    /// Takes the peer's `syncEnd`, and returns false if too many are unconfirmed.
     mutating func heardEnd(limits: EngineLimits) -> Bool {
         if case .answered = phase { phase = .resting }
         guard endsDue < limits.turnsWaiting else { return false }
@@ -76,9 +68,7 @@ struct SyncResponder {
         return true
     }
 
-    /// All that the peer asked for went out.
-    ///
-    /// - Returns: how many ends are to be said.
+    /// Call this when all requested commits are sent. Returns how many `syncEnd` messages to send.
     mutating func sentAll() -> Int {
         defer { endsDue = 0 }
         return endsDue

@@ -15,7 +15,7 @@ struct ChunkPacer {
 
     private let estimate: Duration
     private var baseRoundTrip: Duration?
-    /// Oldest first. Peers send little credit seldom, so this count covers `bytesMax`.
+    /// Oldest first. Peers batch their credit, so `creditsMax` entries cover `bytesMax`.
     private var credits: [(at: Instant, bytes: Int)] = []
     private static let creditsMax: Int = bytesMax / SyncSpecification.creditKeptMax
 

@@ -7,8 +7,8 @@ internal import MeshTrust
 
 /// Passes peers' commits to the store, and retries those that arrive before a dependency.
 ///
-/// Such a message is first parked, because its dependency is probably on its way over another
-/// link. If that takes too long, the message is dropped and its log backs off in `waits`, after
+/// Such a message is first parked, because its dependency is probably on its way over another link.
+/// If that takes too long, the message is dropped and its log backs off in `pausedLogs`, after
 /// which anti-entropy fetches it again.
 struct CommitReceiver {
     /// Something that commits may have been waiting for.

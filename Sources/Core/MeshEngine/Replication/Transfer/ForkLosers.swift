@@ -6,7 +6,8 @@ internal import MeshReplication
 
 /// Returns the losing commits of forks to their authors, which then write the records again.
 ///
-/// No digest covers a losing commit, so anti-entropy does not deliver it.
+/// A fork is two commits by one author for the same sequence number, of which one wins. No digest
+/// covers the losing commit, so anti-entropy does not deliver it.
 struct ForkLosers {
     private let forwardedMax: Int
     private let resendInterval: Duration

@@ -3,7 +3,7 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Streams of records that wait to be sent to one peer; one part of one of them is read at a time.
+/// Queues the streams of commits for one peer. The store reads one chunk of one stream at a time.
 struct Outbox {
     private enum Phase {
         case resting, reading
@@ -15,44 +15,41 @@ struct Outbox {
     private var queues: [Scope?: [StreamRequest]] = [:]
     /// The keys of `queues`, in the order in which they are served.
     private var turns: [Scope?] = []
-    /// How many streams wait.
     private(set) var count = 0
 
     /// - Parameter isFair: whether scopes take turns. Streams of one scope always stay in order.
     init(isFair: Bool = false) { self.isFair = isFair }
 
-    /// Whether nothing waits and nothing is read.
     var isEmpty: Bool { phase == .resting && turns.isEmpty }
 
     var isReading: Bool { phase == .reading }
 
-    /// Adds streams behind those that wait.
-    ///
-    /// - Returns: how many there was no room for; a later comparison asks for them again.
+    /// Appends streams, and returns how many were dropped at the limit. A later anti-entropy round
+    /// finds those again.
     mutating func add(_ more: [StreamRequest], limit: Int) -> Int {
         let room = limit > count ? limit - count : 0
         for stream in more.prefix(room) { insert(stream, isFirst: false) }
         return more.count > room ? more.count - room : 0
     }
 
-    /// Whether a backfill of a log waits. The peer repeats its request at every comparison.
+    /// Whether a backfill of a log is queued. The peer repeats its request in every round.
     func isBackfilling(_ log: LogName) -> Bool {
         queues.values.joined().contains {
             if case .backfill(log.scope, log.author, _, _) = $0 { true } else { false }
         }
     }
 
-    /// Gives the next turn to the first scope that has room, and returns whether there is one.
+    /// Gives the next turn to the first scope that has credit, and returns whether there is one.
     mutating func prefer(_ hasRoom: (Scope?) -> Bool) -> Bool {
         guard let index = turns.firstIndex(where: hasRoom) else { return false }
         turns.insert(turns.remove(at: index), at: 0)
         return true
     }
 
-    /// Takes the stream of which a part is to be read next; nil while one is read or none waits.
+    /// Dequeues the next stream to read, and drops those before it that the peer may not have.
     ///
-    /// - Parameter isRefused: whether the peer may not have a stream.
-    /// - Returns: the stream, and how many before it were refused.
+    /// - Returns: the stream, which is nil during a read or if none is queued, and the number
+    ///   dropped.
     mutating func next(
         unless isRefused: (StreamRequest) -> Bool
     ) -> (stream: StreamRequest?, refused: Int) {
@@ -71,9 +68,9 @@ struct Outbox {
         return (nil, refused)
     }
 
-    /// A part was read; what is left of its stream comes next in its queue.
+    /// Ends a read, and puts the rest of its stream at the front of its queue.
     mutating func read(rest: StreamRequest?) {
-        precondition(phase == .reading, "what was read was asked for")
+        precondition(phase == .reading, "no read was in progress")
         phase = .resting
         if let rest { insert(rest, isFirst: true) }
     }

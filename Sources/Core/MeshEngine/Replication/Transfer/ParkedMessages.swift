@@ -3,22 +3,19 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Messages of one peer that came before what they need: a certificate, or a place in another log
-/// that is on its way by another link.
+/// Buffers one peer's commit messages that arrived before a dependency, such as their author's
+/// certificate or a record of another log.
 ///
-/// They wait a short while, in order, and what follows them in their log waits behind them. What
-/// does not come in that time is fetched again later. They take part of the link's credit, so they
-/// are bounded with it.
+/// Later messages of the same log queue behind them. A message that times out is dropped and
+/// fetched again later. Parked messages use the link's flow-control credit, which bounds the
+/// buffer.
 struct ParkedMessages {
     /// What a message waits for.
     enum Need: Hashable {
-        /// A certificate of its author.
         case certificate(NodeID)
-        /// Something else.
         case other(Dependency)
     }
 
-    /// A message that waits.
     struct Entry {
         let need: Need
         let ticket: IngestTicket
@@ -31,28 +28,27 @@ struct ParkedMessages {
 
     var isEmpty: Bool { entries.isEmpty }
 
-    /// Whether a message waits that is of the same log, or of the same unknown author.
+    /// Returns the need of a parked message that `message` must not overtake: one of the same log,
+    /// or of the same unknown author.
     func holds(_ message: CommitsMessage) -> Need? {
         entries.first { entry in
             entry.log == message.log || entry.need == .certificate(message.author.node)
         }?.need
     }
 
-    /// Whether anything waits for a need.
     func waits(for need: Need) -> Bool { entries.contains { $0.need == need } }
 
     mutating func add(_ ticket: IngestTicket, _ need: Need, now: Instant) {
         entries.append(Entry(need: need, ticket: ticket, at: now))
     }
 
-    /// Takes out what may be tried now, in the order in which it came.
+    /// Removes and returns the messages that can be retried, in order of arrival.
     mutating func take(where isReady: (Need) -> Bool) -> [IngestTicket] {
         let ready = entries.filter { isReady($0.need) }
         if !ready.isEmpty { entries.removeAll { isReady($0.need) } }
         return ready.map(\.ticket)
     }
 
-    /// Takes out what has waited too long.
     mutating func takeLate(now: Instant, certificates: Duration, others: Duration) -> [Entry] {
         func isLate(_ entry: Entry) -> Bool {
             if case .certificate = entry.need { return now.since(entry.at) > certificates }

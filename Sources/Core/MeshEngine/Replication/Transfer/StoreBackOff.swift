@@ -5,7 +5,7 @@ internal import MeshReplication
 
 /// Keeps anti-entropy from fetching logs over and over while the store cannot write them.
 ///
-/// Unlike those in `LogWaits`, these logs wait for the same thing, so they share their pauses.
+/// Unlike those in `PausedLogs`, these logs wait for the same thing, so they share their pauses.
 struct StoreBackOff {
     private struct Group {
         let shortest: Duration

@@ -4,24 +4,23 @@ package import MeshCore
 internal import MeshCrypto
 package import MeshTrust
 
-/// A server that is locked: its records are sealed, and it wants their key, which is kept here.
+/// A server that cannot decrypt its records until an operator releases its key from escrow here.
 package struct LockedServer: Sendable {
-    /// Who it is.
     package let certificate: Certificate
-    /// From where it called, without a port: a thief with a copy of its disk calls from elsewhere.
+    /// The host from which it connected. A thief with a copy of its disk would use another one.
     package let host: String
-    /// When it asked last.
+    /// When it last requested the key.
     package let lastHeard: Instant
 }
 
-/// Keys of sealed records: this server's own, which others keep, and those that it keeps for
-/// others. The article `SealedRecords`.
+/// Tracks which peers hold this server's storage key in escrow, and which requests for the keys
+/// held here an operator has yet to allow. See the article `SealedRecords`.
 package struct KeyKeeping {
-    /// How long an operator's word holds, and how long a server is shown as locked.
+    /// How long an operator's permission is valid, and how long a server is listed as locked.
     package static let patience = Duration.seconds(900)
-    /// Most servers and hosts that are shown.
+    /// Limits the listed pairs of server and host.
     static let lockedMax = 64
-    /// Keys that are taken over one link, and as many that are looked up.
+    /// Limits the keys that one link may store, and separately those that it may request.
     static let perLinkMax = 4
 
     private struct Caller: Hashable {
@@ -29,21 +28,18 @@ package struct KeyKeeping {
         let host: String
     }
 
-    /// The seal of this server's own records; nil where they are not sealed.
+    /// This server's storage key; nil if its records are not encrypted.
     var own: StorageSeal?
-    /// Who said that it keeps that, and where it was met; nil for nowhere.
+    /// The peers that have confirmed that they hold the key, with their addresses if known.
     private var keepers: [NodeID: Address?] = [:]
-    /// Whether one of them is of the centre.
+    /// Whether one of the holders is a central server.
     private(set) var isWithCentre = false
     private var locked: [Caller: LockedServer] = [:]
     private var allowed: [Caller: Instant] = [:]
 
-    /// How many peers keep this server's key.
     var keeperCount: Int { keepers.count }
 
-    /// A peer keeps this server's key.
-    ///
-    /// - Returns: whether it, or where it was met, is news.
+    /// Records that a peer holds this server's key, and returns whether it or its address is new.
     mutating func kept(by card: Certificate, at address: Address?) -> Bool {
         if card.ticket.isCentral { isWithCentre = true }
         if let known = keepers[card.node], known == address { return false }
@@ -51,18 +47,17 @@ package struct KeyKeeping {
         return true
     }
 
-    /// An operator has a server's key handed out once, to one host.
+    /// Records an operator's permission to release a server's key once, to one host.
     mutating func allow(_ node: NodeID, _ host: String, now: Instant) {
         allowed = allowed.filter { now < $0.value }
         allowed[Caller(node: node, host: host)] = now.advanced(by: Self.patience)
     }
 
-    /// Whether an operator has allowed it.
     func isAllowed(_ node: NodeID, _ host: String, now: Instant) -> Bool {
         allowed[Caller(node: node, host: host)].map { now < $0 } ?? false
     }
 
-    /// A server whose key is here is locked, and may not have it yet.
+    /// Lists a server as locked, after its request was refused for lack of permission.
     mutating func refused(_ card: Certificate, _ host: String, now: Instant) {
         locked = locked.filter { now.since($0.value.lastHeard) < Self.patience }
         let caller = Caller(node: card.node, host: host)
@@ -70,13 +65,13 @@ package struct KeyKeeping {
         locked[caller] = LockedServer(certificate: card, host: host, lastHeard: now)
     }
 
-    /// A server has its key.
+    /// Clears a server's permissions and requests, because it has received its key.
     mutating func handed(to node: NodeID) {
         allowed = allowed.filter { $0.key.node != node }
         locked = locked.filter { $0.key.node != node }
     }
 
-    /// Who was refused within the patience.
+    /// The servers that were refused within `timeout`.
     func locked(_ now: Instant) -> [LockedServer] {
         locked.values.filter { now.since($0.lastHeard) < Self.patience }
             .sorted { ($0.certificate.node, $0.host) < ($1.certificate.node, $1.host) }

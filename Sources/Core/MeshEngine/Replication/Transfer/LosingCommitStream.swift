@@ -3,36 +3,38 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Sends the peer of a link its own commits that lost their place here, page by page, whenever it
-/// is sent nothing else: they may be many, and no comparison waits for them.
+/// Tracks the transfer to a peer of its own commits that have lost a fork, in which it signed two
+/// commits for one sequence number.
+///
+/// There may be many and no anti-entropy round waits for them, so they are sent in pages while the
+/// link is otherwise idle.
 struct LosersOffer {
     private enum Phase {
         case resting
-        /// A page is to be read.
+        /// The next page has yet to be requested from the store.
         case waiting
-        /// One is read. There may be news behind the last.
+        /// The store is reading a page, which may miss a commit that was added meanwhile.
         case reading(hasNews: Bool)
-        /// All were sent; the next ping asks whether the peer has come that far.
+        /// All pages were sent. The pong to the next ping confirms their receipt.
         case sent
         case asked
     }
 
     private var phase = Phase.resting
-    /// The number of the last that was sent.
+    /// The store's cursor, after which the next page begins.
     private var last: UInt64 = 0
 
-    /// Whether the peer has all of them, or was offered none.
     var isResting: Bool { if case .resting = phase { true } else { false } }
     var isSent: Bool { if case .sent = phase { true } else { false } }
     var isReading: Bool { if case .reading = phase { true } else { false } }
 
-    /// All are to be sent, from the first.
+    /// Starts a transfer from the first commit.
     mutating func begin() {
-        precondition(isResting, "what is on its way is not begun anew")
+        precondition(isResting, "a transfer is already in progress")
         (phase, last) = (.waiting, 0)
     }
 
-    /// One more has come.
+    /// Records that the store has another losing commit for the peer.
     mutating func add() {
         switch phase {
         case .reading: phase = .reading(hasNews: true)
@@ -41,17 +43,17 @@ struct LosersOffer {
         }
     }
 
-    /// The page that is to be read now; nil for none.
+    /// Returns the request for the next page, if one should be read now.
     mutating func next(of node: NodeID) -> StreamRequest? {
         guard case .waiting = phase else { return nil }
         phase = .reading(hasNews: false)
         return .losers(of: node, after: last)
     }
 
-    /// A page was read, and this is left.
+    /// - Parameter rest: the request for the following page; nil after the last.
     mutating func read(rest: StreamRequest?) {
         guard case .reading(let hasNews) = phase else {
-            preconditionFailure("what was read was asked for")
+            preconditionFailure("no read was in progress")
         }
         if case .losers(_, let number) = rest {
             (phase, last) = (.waiting, number)
@@ -60,12 +62,9 @@ struct LosersOffer {
         }
     }
 
-    /// The peer is sent a ping.
     mutating func pinged() { if case .sent = phase { phase = .asked } }
 
-    /// The peer answers a ping.
-    ///
-    /// - Returns: whether it has shown just now that it has all of them.
+    /// - Returns: whether this pong confirms the transfer.
     mutating func answered() -> Bool {
         guard case .asked = phase else { return false }
         phase = .resting

@@ -3,32 +3,27 @@
 package import MeshCore
 package import MeshReplication
 
-/// Logs that cannot be taken further now: each waits alone, with a back-off of its own.
+/// The logs whose next commit cannot be stored at present, each with its own exponential back-off.
 ///
-/// While a log is held it is not asked for, and peers are asked not to send it; every other log of
-/// the scope goes on. It is tried again when what it waits for has come, or when its time is up.
+/// A paused log is not requested, and peers are asked not to send it. The other logs of its scope
+/// keep replicating. It resumes when its dependency arrives or its back-off ends.
 package struct LogWaits: Sendable {
-    /// Why a log does not go on.
     package enum Cause: Hashable, Sendable {
-        /// Something that will come by itself.
+        /// A dependency is missing, which replication will deliver.
         case waits(Dependency)
-        /// Something that only another certificate or a newer program changes.
+        /// The commit was refused, and only another certificate or an upgrade can change that.
         case blocked(Refusal)
     }
 
-    /// A log that is held.
     package struct Entry: Sendable {
-        /// Why.
         package let cause: Cause
-        /// Since when.
         package let since: Instant
-        /// How often it was tried.
         package let tries: Int
-        /// When it is tried again at the latest.
+        /// When the back-off ends.
         package let due: Instant
     }
 
-    /// How long a log is held after each try.
+    /// The initial and the longest back-off for each cause.
     struct Tuning {
         var first = Duration.seconds(1)
         var waitsMax = Duration.seconds(300)
@@ -45,17 +40,14 @@ package struct LogWaits: Sendable {
         self.tuning = tuning
     }
 
-    /// The logs that are held, with why.
     package var all: [LogName: Entry] { entries }
 
-    /// Notes that a log could not be taken further.
-    ///
-    /// - Returns: whether there was room to note it; without, it is asked for again and again.
+    /// - Returns: false if the table is full, in which case every round requests the log again.
     mutating func hold(_ log: LogName, _ cause: Cause, now: Instant) -> Bool {
         let old = entries[log]
         guard old != nil || entries.count < limit else { return false }
         if let old, now < old.due {
-            // It came by itself while the log is held: that is no try of this node's.
+            // A peer sent the log unrequested during the pause, which does not count as an attempt.
             entries[log] = Entry(cause: cause, since: old.since, tries: old.tries, due: old.due)
             return true
         }
@@ -75,9 +67,9 @@ package struct LogWaits: Sendable {
         min(first * (1 << min(tries - 1, 16)), most)
     }
 
-    /// A log went on: nothing holds it any more, and what waited for it may go on too.
+    /// Resumes a log that has advanced, and the logs that were waiting for it.
     ///
-    /// - Returns: whether logs are to be asked for that were held.
+    /// - Returns: whether any of the latter resumed, so that they should be requested.
     mutating func advanced(_ log: LogName, to frontier: UInt64) -> Bool {
         entries[log] = nil
         var freed = false
@@ -90,21 +82,19 @@ package struct LogWaits: Sendable {
         return freed
     }
 
-    /// Something came that may be what logs wait for: a policy, a certificate, a revocation.
+    /// Resumes logs after a policy, certificate or revocation has arrived.
     ///
-    /// - Returns: whether logs are to be asked for that were held.
+    /// - Returns: whether any resumed, so that they should be requested.
     mutating func free(where isFree: (LogName, Cause) -> Bool) -> Bool {
         let count = entries.count
         entries = entries.filter { !isFree($0.key, $0.value.cause) }
         return entries.count != count
     }
 
-    /// The logs that are not to be asked for now.
     func held(now: Instant) -> Set<LogName> {
         Set(entries.filter { $0.value.due > now }.keys)
     }
 
-    /// Whether a log is not to be asked for now.
     func holds(_ log: LogName, now: Instant) -> Bool {
         entries[log].map { $0.due > now } ?? false
     }

@@ -2,39 +2,35 @@
 
 internal import MeshCore
 
-/// Certificates on one link: which this end asked for, and how many it looks up for the peer.
+/// Tracks the open certificate requests of one link, in both directions.
 ///
-/// A certificate costs a signature check, so only so many are judged as nodes that were asked for
+/// Each certificate costs a signature check, so only as many are verified as the requested nodes
 /// can have.
 struct Introductions {
-    /// Most nodes whose certificates are expected of one peer: he can name as many as he likes.
+    /// Bounds `expected`, because a peer can mention any number of unknown nodes.
     static let wantedMax = 1024
 
-    /// Certificates that are being looked up for the peer.
+    /// The number of the peer's requests that the store is looking up.
     private(set) var showing = 0
     private var wanted: Set<NodeID> = []
-    /// Nodes whose certificates were shown on this link and are kept.
+    /// The nodes for which the peer has sent a valid certificate.
     private var kept: Set<NodeID> = []
     private var judging = 0
-    /// How many more may be judged.
+    /// How many more certificates may be verified.
     private var room = 0
 
-    /// Expects the certificates of a node, so many at most.
     mutating func want(_ node: NodeID, atMost count: Int) {
         guard wanted.count < Self.wantedMax, wanted.insert(node).inserted else { return }
-        // What earlier ones have left is not saved up.
+        // Unused quota from earlier requests does not accumulate.
         room = min(room + count, wanted.count * count)
     }
 
-    /// The certificate of a node is not expected any more.
     mutating func giveUp(_ node: NodeID) { wanted.remove(node) }
 
-    /// Whether the peer has shown a node's certificate before, so that to ask again is in vain.
+    /// Whether the peer has already sent a node's certificate, so that another request is useless.
     func hasShown(_ node: NodeID) -> Bool { kept.contains(node) }
 
-    /// A certificate came.
-    ///
-    /// - Returns: whether it is to be judged.
+    /// - Returns: false if the certificate exceeds the quota and must be dropped.
     mutating func came() -> Bool {
         guard room > 0 else { return false }
         room -= 1
@@ -42,27 +38,24 @@ struct Introductions {
         return true
     }
 
-    /// A certificate that came was judged: whose it is, nil if it was refused.
+    /// - Parameter node: the certificate's node; nil if the certificate was invalid.
     mutating func judged(_ node: NodeID?) {
-        precondition(judging > 0, "what is judged came before")
+        precondition(judging > 0, "no verification was in progress")
         judging -= 1
         guard let node else { return }
         wanted.remove(node)
         kept.insert(node)
     }
 
-    /// The peer wants a certificate.
-    ///
-    /// - Returns: whether it is to be looked up.
+    /// - Returns: false if the peer has too many open requests.
     mutating func asked(limit: Int) -> Bool {
         guard showing < limit else { return false }
         showing += 1
         return true
     }
 
-    /// What the peer wanted was looked up.
     mutating func shown() {
-        precondition(showing > 0, "what is shown was asked for")
+        precondition(showing > 0, "no lookup was in progress")
         showing -= 1
     }
 }

@@ -2,7 +2,7 @@
 
 package import MeshCore
 
-/// How much a store holds, and what is wrong with it.
+/// The store's record counts and faults, which the engine polls for its health report.
 package struct Holdings: Sendable {
     /// The number of records in each scope, including superseded ones.
     package var known: [Scope: UInt64] = [:]
@@ -13,6 +13,5 @@ package struct Holdings: Sendable {
     /// Whether the last write failed for lack of space.
     package var isDiskFull: Bool = false
 
-    /// Holds nothing.
     package init() {}
 }

@@ -2,10 +2,9 @@
 
 internal import MeshCore
 
-/// Where the beacons of a linked peer came from, each address once: where to dial it if its link
+/// The distinct source addresses of a linked peer's discovery beacons. They are dialled if the link
 /// ends.
 struct BeaconTrail {
-    /// One address, and when it was heard.
     struct Entry {
         let address: Address
         let incarnation: Incarnation
@@ -15,9 +14,9 @@ struct BeaconTrail {
     /// The oldest first.
     private(set) var entries: [Entry] = []
 
-    /// Remembers where a beacon came from; beyond the limit the oldest address is forgotten.
+    /// Records a beacon, and evicts the oldest address at the limit.
     ///
-    /// - Returns: whether the address is news.
+    /// - Returns: whether the address is new.
     mutating func note(_ entry: Entry, limit: Int) -> Bool {
         let count = entries.count
         entries.removeAll { $0.address == entry.address }

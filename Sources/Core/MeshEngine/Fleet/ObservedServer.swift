@@ -3,51 +3,43 @@
 package import MeshCore
 package import MeshMembership
 
-/// How many records a server lacks of what is known here, and how old that knowledge is.
+/// The number of records that this server has and another server lacks.
 package struct Lack: Hashable, Sendable {
-    /// How many.
     package let count: UInt64
-    /// How long ago that was so; zero for what is so now.
+    /// The age of the count; zero if it is current.
     package let age: Duration
 
-    /// Names both.
     package init(count: UInt64, age: Duration) {
         self.count = count
         self.age = age
     }
 }
 
-/// How one server of the mesh is, as far as another knows: what links prove, what members say of
-/// each other, and what the server says of itself. Whatever is not known is nil.
+/// This server's view of one server of the mesh. It combines the results of anti-entropy,
+/// membership gossip and that server's own health report. Unknown values are nil.
 package struct ServerStanding: Sendable {
-    /// Its name.
     package let name: String
-    /// Its site.
     package let site: String
-    /// Whether it is there.
     package var state: Member.State
-    /// Since when it is in that state; for one that was gone before this process began, since it
-    /// was heard last.
+    /// How long it has been in `state`. For a server that was already unreachable when this process
+    /// started, this is the age of its last report.
     package var inStateFor: Duration?
-    /// What it lacks.
     package let lack: Lack?
-    /// What it says is wrong; empty where its report is too old.
+    /// The faults that it reports; empty if its report is stale.
     package let troubles: [ServerReport.Trouble]
-    /// What it said last of itself, whatever its age.
+    /// Its latest report, however old.
     package var report: ServerReport.Content?
-    /// How old that is.
     package let reportAge: Duration?
     /// Whether the report is recent enough to describe the server now.
     package let isReportFresh: Bool
 
-    /// Weighs what is known of a server.
-    ///
     /// - Parameters:
-    ///   - exchange: what comparisons with it showed; nil if it was never linked.
+    ///   - syncState: the results of anti-entropy with the server; nil if it was never linked.
     ///   - peer: its link; nil if it has none.
-    ///   - isRevoked: whether it was taken out; one that was never let in is no member either.
-    ///   - overdue: linked nodes that leave a ping unanswered.
-    ///   - undelivered: for a central server, this site's unsent records.
+    ///   - isRevoked: overrides `member`, which is nil for a revoked server that was never
+    ///     admitted.
+    ///   - overdue: the linked nodes that leave a ping unanswered.
+    ///   - undelivered: for a central server, this site's records that it has not confirmed.
     package init(
         name: String, site: String, _ member: Member?, _ exchange: Exchange?, peer: PeerStatus?,
         reports: ReportBook, node: NodeID, isRevoked: Bool = false, overdue: Set<NodeID> = [],
@@ -89,7 +81,7 @@ package struct ServerStanding: Sendable {
                 return Lack(count: overflow ? .max : sum, age: .zero)
             }
         } else if state == .alive {
-            // It gets records from others, and only itself knows which.
+            // It replicates through other servers, so only its own report shows what it has.
             lack = isFresh ? entry.flatMap { Self.lack($0, now) }.map(completed) : nil
         } else if let exchange, let count = exchange.behind, !exchange.hasEnded(before: entry?.said)
         {
@@ -112,7 +104,7 @@ package struct ServerStanding: Sendable {
         return unsent
     }
 
-    /// Names what is known, for tests.
+    /// Creates a view from fixed values, for tests.
     init(
         name: String, site: String, state: Member.State, inStateFor: Duration?, lack: Lack?,
         troubles: [ServerReport.Trouble], report: ServerReport.Content? = nil
@@ -123,7 +115,7 @@ package struct ServerStanding: Sendable {
         isReportFresh = report != nil
     }
 
-    /// How the server is that looks: it is there, and lacks nothing of what it has.
+    /// Creates this server's view of itself, in which it is alive and has no lag.
     package init(own name: String, site: String, _ reports: ReportBook, unsent: PendingRecords?) {
         self.name = name
         self.site = site

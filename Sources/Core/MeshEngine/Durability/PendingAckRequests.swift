@@ -2,13 +2,13 @@
 
 internal import MeshCore
 
-/// Who wants to hear how far logs are held here, or by the centre.
+/// The acknowledgement requests that wait for a log to become durable up to a sequence number.
 struct HoldingQuestions<Asker: Hashable & Comparable & Sendable>: Sendable {
-    /// Most logs that one asks about.
+    /// The number of logs for which one requester may have open requests.
     static var logsMax: Int { 64 }
 
-    /// The least and the furthest place that were asked for: each step in between is an answer, so
-    /// that whoever asks on and on hears something.
+    /// The lowest and highest sequence numbers requested. Every advance within the range is
+    /// acknowledged, so that a requester that keeps writing is not starved.
     private struct Range {
         var low: UInt64
         var high: UInt64
@@ -17,13 +17,11 @@ struct HoldingQuestions<Asker: Hashable & Comparable & Sendable>: Sendable {
     private var questions: [LogName: [Asker: Range]] = [:]
     private var counts: [Asker: Int] = [:]
 
-    /// Nobody asks.
     init() {}
 
-    /// Whether nobody asks.
     var isEmpty: Bool { questions.isEmpty }
 
-    /// Whether an open request of this asker reaches a sequence number.
+    /// Whether an open request of this requester covers a sequence number.
     func contains(_ log: LogName, through: UInt64, by asker: Asker) -> Bool {
         questions[log]?[asker].map { through <= $0.high } ?? false
     }
@@ -34,9 +32,7 @@ struct HoldingQuestions<Asker: Hashable & Comparable & Sendable>: Sendable {
         return open.min { $0 < $1 }
     }
 
-    /// Somebody asks.
-    ///
-    /// - Returns: false where he asks about too many logs.
+    /// - Returns: false if the requester has open requests for too many logs.
     mutating func ask(_ log: LogName, through: UInt64, by asker: Asker) -> Bool {
         if let known = questions[log]?[asker] {
             questions[log]?[asker] = Range(
@@ -49,9 +45,8 @@ struct HoldingQuestions<Asker: Hashable & Comparable & Sendable>: Sendable {
         return true
     }
 
-    /// A log is held so far.
-    ///
-    /// - Returns: who is to hear it.
+    /// Removes the requests that are satisfied once `log` is durable up to `through`, and returns
+    /// their requesters.
     mutating func take(_ log: LogName, through: UInt64) -> [Asker] {
         guard let all = questions[log] else { return [] }
         let told = all.compactMap { $0.value.low <= through ? $0.key : nil }.sorted()
@@ -65,7 +60,6 @@ struct HoldingQuestions<Asker: Hashable & Comparable & Sendable>: Sendable {
         return told
     }
 
-    /// Somebody is gone.
     mutating func forget(_ asker: Asker) {
         guard counts[asker] != nil else { return }
         for (log, all) in questions where all[asker] != nil { remove(log, asker) }

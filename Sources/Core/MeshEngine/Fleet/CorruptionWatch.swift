@@ -12,13 +12,14 @@ struct DamageWatch {
 
     init(rewriteInterval: Duration) { self.rewriteInterval = rewriteInterval }
 
-    /// Has the records rewritten that lost their proof, once every linked peer has been in sync
-    /// since the damage and so has no proof either.
+    /// Asks the store to rewrite the records whose signature proof is corrupt. It first waits until
+    /// every linked peer has been in sync since the corruption, which shows that none has the
+    /// proof.
     ///
-    /// An unreachable server may still prove or have replaced a record, so its site is excepted. An
-    /// unreachable central server may have written anywhere.
+    /// An unreachable server may still have a proof or a newer record, so its site is excluded. An
+    /// unreachable central server may have written anywhere, so it prevents any rewrite.
     ///
-    /// - Returns: whether there is damage that a peer may still repair.
+    /// - Returns: whether there is corruption that a peer may still repair.
     mutating func check(
         _ holdings: Holdings, links: LinkTable, progress: PeerProgress, membership: Membership,
         now: Instant, _ out: inout Output

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshLink
+internal import MeshReplication
+package import MeshTrust
+
+/// One linked peer as operators see it.
+package struct PeerStatus: Sendable {
+    package let certificate: Certificate
+    /// The version of the peer's program.
+    package let version: String
+    /// The wire version negotiated for this link.
+    package let wireVersion: UInt8
+    package let origin: LinkOrigin
+    package let since: Instant
+    /// The lowest of the last three round trips.
+    package let roundTrip: Duration?
+    /// How far the peer's clock is ahead of this host's; nil until the peer has sent its time.
+    package let clockOffset: Duration?
+    /// The results of anti-entropy on this link and earlier ones.
+    package let exchange: Exchange
+    /// How fast it stores the current backlog.
+    package let transferRate: TransferRate
+    /// User records that were sent since it was last heard.
+    package let recordsUnanswered: UInt64
+    package let recordsInFlight: UInt64
+    /// Whether an anti-entropy round or a stream is in progress.
+    package let isSyncing: Bool
+}
+
+extension PeerStatus {
+    init(_ link: Link, liveness: Liveness?, replicator: Replicator) {
+        self.init(
+            certificate: link.certificate, version: link.peer.version,
+            wireVersion: link.peer.wireVersion, origin: link.origin, since: link.since,
+            roundTrip: liveness?.roundTrip, clockOffset: liveness?.clockOffset,
+            exchange: replicator.progress[link.node] ?? Exchange(link.peer),
+            transferRate: replicator.sender.transferRate(link.id),
+            recordsUnanswered: liveness?.recordsUnanswered ?? 0,
+            recordsInFlight: replicator.sender.recordsInFlight(link.id),
+            isSyncing: replicator.isSyncing(link.id))
+    }
+}
