@@ -4,16 +4,16 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshMembership
 
-/// The one health result that every command, metric and page shows.
+/// The health of the mesh as one server sees it, which every command, metric and page shows.
 ///
-/// Servers are assessed on demand, so a question about one site costs little at a large centre.
+/// It is a pure function of `HealthFacts`. `LocalRules` assess this server, `PeerRules` assess the
+/// others, and `SiteHealth` combines the results by site. Servers are assessed on demand, so a
+/// query about one site costs little at a large centre.
 package struct Assessment: Sendable {
-    /// What it is based on.
     package let facts: HealthFacts
     let local: LocalRules
     private let remote: PeerRules
 
-    /// Prepares the rules.
     package init(_ facts: HealthFacts) {
         self.facts = facts
         let shared = SharedEvidence(facts)
@@ -36,7 +36,7 @@ package struct Assessment: Sendable {
             channels: health.channels, unproven: health.unproven)
     }
 
-    /// The assessment of a server without the partition that it shares with this one.
+    /// The assessment of a server, without the network partition that it shares with this one.
     func findings(about server: ServerFacts) -> ServerHealth {
         server.id == facts.own.id ? own : remote.health(of: server)
     }

@@ -2,7 +2,8 @@
 
 package import MeshContent
 
-/// One server's content channel, compared with the release that it should serve.
+/// The state of one server in a content channel (a series of file releases that roll out in
+/// stages), compared with the release that it should serve.
 package struct ChannelHealth: Sendable {
     /// Raw values are part of the API. `Documentation/Operations/Health.md` explains them.
     package enum State: String, Sendable {
@@ -12,7 +13,6 @@ package struct ChannelHealth: Sendable {
         package var isSettled: Bool { self == .current || self == .scheduled || self == .held }
     }
 
-    /// The channel.
     package let channel: String
     /// How the server's status compares with `intended`.
     package let state: State

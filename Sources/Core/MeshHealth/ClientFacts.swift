@@ -4,7 +4,6 @@ internal import MeshCore
 
 /// What the clients of this server experience, or will after its next start.
 package struct ClientFacts: Sendable {
-    /// The recent requests.
     package var requests: RequestWatch = RequestWatch()
     /// The valid tokens that expire.
     package var tokens: [(name: String, lifetime: Duration, remaining: Duration)] = []
@@ -25,7 +24,6 @@ package struct ClientFacts: Sendable {
     private static let lifetimeMin: Duration = .seconds(7 * 86_400)
     private static let expiryWarning: Duration = .seconds(30 * 86_400)
 
-    /// Describes a server without clients.
     package init() {}
 
     /// - Parameter now: the time on a clock that started with the server.
@@ -48,7 +46,7 @@ package struct ClientFacts: Sendable {
             + [settings, expiry(at: server, now: now)].compactMap { $0 }
     }
 
-    /// A loop has ended once the server has run for as long as its last two runs together.
+    /// A crash loop has ended once the server has run for as long as its last two runs together.
     private func crashLoop(of server: String, at now: Instant) -> HealthIssue? {
         guard starts.count >= Self.startsNeeded else { return nil }
         let span: UInt32 = starts[starts.count - 1] &- starts[starts.count - 3]

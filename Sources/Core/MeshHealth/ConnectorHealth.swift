@@ -3,7 +3,8 @@
 internal import MeshEngine
 internal import MeshMembership
 
-/// What the status record of a connector says, and for how long this server has seen it say so.
+/// The status that a connector reports, and for how long this server has observed it. A connector
+/// is a source or sink with which `meshbridge` links the mesh to an external system.
 package struct ConnectorFacts: Sendable {
     /// A failure or a silence is an issue after this long.
     static let patience = Duration.seconds(60)

@@ -3,8 +3,10 @@
 package import MeshContent
 package import MeshCore
 
-/// Remembers when each release opened and when each server last made progress, on this host's
-/// monotonic clock. That separates a download that is under way from one that is stuck.
+/// Distinguishes a download of a content release that is under way from one that is stuck.
+///
+/// A release rolls out in stages, each of which *opens* it to more servers. This type remembers
+/// when each stage opened and when each server last made progress, on this host's monotonic clock.
 package struct ContentWatch: Sendable {
     /// The releases of one channel, and what servers have reported about it.
     package struct Channel: Sendable {
@@ -13,7 +15,6 @@ package struct ContentWatch: Sendable {
         let releases: [(release: Release, openStages: Set<Int>)]
         let statuses: [NodeID: ChannelProgress]
 
-        /// Joins the parts.
         package init(
             _ name: String, releases: [(release: Release, openStages: Set<Int>)],
             statuses: [NodeID: ChannelProgress]
@@ -40,7 +41,6 @@ package struct ContentWatch: Sendable {
     private var openedAt: [Opening: Instant] = [:]
     private var progressedAt: [NodeID: Instant] = [:]
 
-    /// Knows no channel.
     package init() {}
 
     /// Takes the current state of every channel.
@@ -71,7 +71,7 @@ package struct ContentWatch: Sendable {
     /// Assesses the channels that a server reports or should have.
     ///
     /// - Parameters:
-    ///   - isAble: false if it is unreachable or cannot write, so that no progress can show.
+    ///   - canProgress: false if the server is unreachable or cannot write.
     ///   - upFor: how long it has been reachable; nil for always.
     package func channels(
         of member: RolloutMember, isAble: Bool, upFor: Duration?, now: Instant

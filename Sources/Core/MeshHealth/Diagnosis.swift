@@ -12,7 +12,6 @@ package struct Diagnosis {
     private let assessment: Assessment
     private var facts: HealthFacts { assessment.facts }
 
-    /// Creates a diagnosis from the assessment that this server has made.
     package init(_ assessment: Assessment) { self.assessment = assessment }
 
     /// A fault of this server, which is the first cause for every subject.

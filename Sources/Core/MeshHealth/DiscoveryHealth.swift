@@ -16,7 +16,6 @@ package struct DiscoveryFacts: Sendable {
         /// The servers that are linked over this interface.
         package var linked: [String] = []
 
-        /// Creates the facts of an unused interface.
         package init(_ name: String) { self.name = name }
     }
 
@@ -34,7 +33,6 @@ package struct DiscoveryFacts: Sendable {
     /// Every address that is dialled.
     package var addresses: [AddressFacts] = []
 
-    /// Creates the facts before discovery has started.
     package init() {}
 
     /// What keeps the server named `server` from finding its neighbours.

@@ -2,12 +2,15 @@
 
 package import MeshContent
 
-/// How long a channel has waited for `content.hours`. The server stores it, because one that is
-/// off every night never runs long enough to notice that it misses them.
+/// How long a content download has waited for its daily window, the setting `content.hours`.
+///
+/// This is persisted, because a server that is off every night never runs long enough to notice
+/// that it misses the window.
 package struct DownloadWait: Codable, Equatable, Sendable {
     /// The hours recur daily, and a change of the clocks lengthens a day.
     private static let limitSeconds: UInt64 = 26 * 3600
 
+    /// The release that was active when the wait began.
     private let active: String?
     private let since: UInt64
 

@@ -9,7 +9,7 @@ package import MeshMembership
 package struct ServerFacts: Sendable {
     /// How this server reaches it.
     package enum Path: Hashable, Sendable {
-        /// Not at all, or it is this server.
+        /// There is no path, or it is this server.
         case absent
         /// Over a link with this remote address.
         case link(address: String, isLocal: Bool)
@@ -17,15 +17,12 @@ package struct ServerFacts: Sendable {
         case relay(String?)
     }
 
-    /// Its identity.
     package let id: NodeID
     /// Its state, its lag and its last report.
     package var standing: ServerStanding
-    /// Whether it belongs to the centre.
     package var isCentral = false
     /// Whether it is a central server whose range lacks this server's site.
     package var isOfOtherPartition = false
-    /// How this server reaches it.
     package var path = Path.absent
     /// Time since an anti-entropy round last found both equal.
     package var syncAge: Duration?
@@ -44,16 +41,13 @@ package struct ServerFacts: Sendable {
     /// The port of its links.
     package var port: UInt16?
 
-    /// Creates the facts of a server that is not linked.
     package init(id: NodeID, standing: ServerStanding) { (self.id, self.standing) = (id, standing) }
 
     /// `SITE/NAME`.
     package var name: String { standing.fullName }
 
-    /// Whether it has a link with this server.
     package var isLinked: Bool { if case .link = path { true } else { false } }
 
-    /// Whether it has neither left nor been revoked.
     package var isMember: Bool { standing.state != .left && standing.state != .revoked }
 }
 
@@ -79,7 +73,6 @@ package struct AddressFacts: Sendable {
     /// Why the last dial failed.
     package var lastFailure: DialFailure?
 
-    /// Creates the facts of an address that was never dialled.
     package init(_ address: String, source: DialPlan.Rung) {
         (self.address, self.source) = (address, source)
     }
@@ -93,7 +86,6 @@ package struct HealthFacts: Sendable {
     package var now = Instant(nanoseconds: 0)
     /// The same in seconds since 1970.
     package var wallSeconds: UInt64 = 0
-    /// The content channels.
     package var content = ContentFacts()
     /// The connectors, by the site whose health they belong to.
     package var connectors: [String: [ConnectorFacts]] = [:]
@@ -103,7 +95,6 @@ package struct HealthFacts: Sendable {
     package var incidents: [String: [HealthIssue]] = [:]
     /// Every other known server.
     package var peers: [ServerFacts] = []
-    /// Whether the centre is reachable.
     package var centre = CentreReach.unknown
     /// Every address that is dialled.
     package var addresses: [AddressFacts] = []
@@ -124,7 +115,7 @@ package struct HealthFacts: Sendable {
     package var corruptRecords = 0
     /// The store's descriptions of rebuilds that are unfinished or lost writes.
     package var rebuilds: [String] = []
-    /// Why the corrupt file of local notes could not be replaced.
+    /// Why the corrupt file of local, unreplicated state could not be replaced.
     package var notesFailure: String?
     /// The standbys of a store in a database server.
     package var standbys: (running: Int, expected: Int)?
@@ -148,7 +139,6 @@ package struct HealthFacts: Sendable {
     /// Servers that signed two different commits for one position.
     package var forked: [String] = []
 
-    /// Creates the facts of a server that knows no other.
     package init(own: ServerFacts) { self.own = own }
 
     func peer(_ id: NodeID) -> ServerFacts? { peers.first { $0.id == id } }

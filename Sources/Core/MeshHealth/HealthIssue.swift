@@ -111,7 +111,6 @@ package struct HealthIssue: Hashable, Sendable {
     /// The `cause` of `away` when no server of the site responds.
     package static let siteOffline: String = "site_offline"
 
-    /// The kind of finding.
     package let code: Code
     /// What it is about. A server is named `SITE/NAME`.
     package let subject: String
@@ -141,7 +140,7 @@ package struct HealthIssue: Hashable, Sendable {
 }
 
 extension ServerReport.Trouble {
-    /// The issue code; nil for a trouble that only a later release knows.
+    /// The issue code; nil for a health code that only a later release knows.
     package var code: HealthIssue.Code? {
         switch self {
         case .diskFull: .diskFull

@@ -7,6 +7,7 @@ internal import MeshMembership
 extension ReportedIssue {
     private static let textBytesMax: Int = 400
 
+    /// Encodes an issue for a server's health report. An empty subject means the report's author.
     init(_ issue: HealthIssue, subject: String = "") {
         var writer: WireWriter = WireWriter()
         for (name, value) in issue.parameters.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {

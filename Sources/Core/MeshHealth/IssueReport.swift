@@ -65,7 +65,8 @@ package enum IssueReport {
 extension [HealthIssue] {
     /// Adds the reported issues that are new, and completes the parameters of the others.
     ///
-    /// The list of troubles is more recent, so an issue that has left it is not added.
+    /// A report's health codes are more recent than its issues, so an issue whose health code has
+    /// cleared is not added.
     func merging(_ reported: [HealthIssue]) -> [HealthIssue] {
         var merged: [HealthIssue] = self
         var added: [HealthIssue] = []

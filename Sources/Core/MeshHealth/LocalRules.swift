@@ -5,7 +5,7 @@ internal import MeshDiscovery
 internal import MeshEngine
 internal import MeshMembership
 
-/// Assesses the server that answers, of which more is known than its report says.
+/// Assesses the health of this server, from local facts as well as its own report.
 struct LocalRules: Sendable {
     private static let unreadyLimit: Duration = .seconds(60)
 
@@ -74,7 +74,7 @@ struct LocalRules: Sendable {
         return stall(.unsent, facts.unsent ?? [:]) + stall(.behind, facts.missing)
     }
 
-    /// The partition of this server's site from the centre, if there is one.
+    /// The network partition between this server's site and the centre, if there is one.
     ///
     /// - Parameters:
     ///   - isStrict: whether a centre that has only just stopped responding counts.

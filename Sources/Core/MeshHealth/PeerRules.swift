@@ -10,7 +10,7 @@ struct PeerRules: Sendable {
     /// Some records are always in transit.
     private static let lackUsual: UInt64 = 100
     private static let clockTolerance = Duration.seconds(120)
-    /// A locked server asks for its key every ten seconds.
+    /// A locked server, which needs its storage key from a peer, requests it every ten seconds.
     private static let keyRequestGap = Duration.seconds(25)
 
     private let facts: HealthFacts

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The requests of applications during a few seconds.
+/// Counts the API requests and failures of each client during one interval of `RequestWatch`.
 package struct RequestTally: Sendable {
     /// The reads or the writes of one client.
     package struct Flow: Hashable, Sendable {
-        /// The token's name; empty for a local client without one, and nil for a stranger.
+        /// The token's name; empty for a local client without one, and nil if unauthenticated.
         let token: String?
         let isWrite: Bool
 
-        /// A stranger's reads and writes are one flow.
+        /// All unauthenticated reads and writes form one flow.
         package init(token: String?, isWrite: Bool) {
             self.token = token
             self.isWrite = isWrite && token != nil
@@ -33,16 +33,16 @@ package struct RequestTally: Sendable {
         var namespace: String?
     }
 
-    /// A full table is a sample: it counts on for the entries that it has.
+    /// A full table takes no new entries, but keeps counting for those that it has.
     static let entriesMax: Int = 1024
 
     private(set) var requests: [Sender: Int] = [:]
     private(set) var failures: [Fault: Failures] = [:]
 
-    /// Starts empty.
     package init() {}
 
-    /// Counts a request with any outcome. Strangers cannot fill the table.
+    /// Counts a request with any outcome. Unauthenticated hosts share one entry, so that they
+    /// cannot fill the table.
     package mutating func count(_ flow: Flow, from host: String, times: Int = 1) {
         let sender: Sender = Sender(flow: flow, host: flow.token == nil ? "" : host)
         guard requests.count < Self.entriesMax || requests[sender] != nil else { return }

@@ -2,7 +2,8 @@
 
 package import MeshCore
 
-/// Tells lasting refusals and delays from bursts and from the requests of strangers.
+/// Detects that clients' requests are persistently refused or slow. It ignores short bursts and
+/// stray unauthenticated requests.
 package struct RequestWatch: Sendable {
     /// A tally in which a fault occurred.
     private struct Sample {
@@ -26,7 +27,6 @@ package struct RequestWatch: Sendable {
     /// When each token was last presented, within a day.
     private(set) var tokens: [String: Instant] = [:]
 
-    /// Starts without history.
     package init() {}
 
     /// Adds the tally that ends now.
@@ -53,12 +53,13 @@ package struct RequestWatch: Sendable {
         }
     }
 
-    /// A quiet shop fails rarely, so the pause that ends an episode follows its usual gap.
+    /// A site with little traffic fails rarely, so the pause that ends an episode of failures
+    /// scales with the usual gap between them.
     private static func hasEnded(_ samples: [Sample], at now: Instant) -> Bool {
         guard let last = samples.last else { return true }
         guard samples.count == samplesNeeded else { return false }
         let gaps: [Duration] = zip(samples.dropFirst(), samples).map { $0.time.since($1.time) }
-        // Until a request succeeds, the pause may be the wait for the next customer.
+        // Until a request succeeds, the pause may only mean that the client is idle.
         let longest: Duration = last.requests > last.failures.count ? .zero : gaps.max() ?? .zero
         return now.since(last.time) > max(gaps.sorted()[gaps.count / 2] * 4, longest * 2)
     }
@@ -96,7 +97,8 @@ package struct RequestWatch: Sendable {
         return issues
     }
 
-    /// Strangers are the site's own clients if they keep trying and outnumber those with a token.
+    /// Unauthenticated hosts count as the site's own clients if they keep trying and outnumber the
+    /// hosts with a token.
     ///
     /// One host is not enough even at an idle server, because the others may use a neighbour,
     /// unless its token was revoked and no other is left.

@@ -23,7 +23,7 @@ package enum HealthState: String, Sendable {
 package struct ServerHealth: Sendable {
     /// Its state, its lag and its last report, corrected by what the rules have found.
     package let standing: ServerStanding
-    /// The first cause comes first.
+    /// The likely root cause comes first.
     package let issues: [HealthIssue]
     /// Its content channels; empty if this server cannot see them.
     package let channels: [ChannelHealth]

@@ -49,7 +49,7 @@ struct SharedEvidence: Sendable {
         return isMutual || server.inStateFor ?? .zero >= PendingRecords.stallThreshold ? issue : nil
     }
 
-    /// The issue for a trouble in a server's report, with the details that the report has.
+    /// The issue for a health code in a server's report, with the details that the report has.
     func issue(for trouble: ServerReport.Trouble, of server: ServerStanding) -> HealthIssue {
         guard let code = trouble.code else {
             return HealthIssue(

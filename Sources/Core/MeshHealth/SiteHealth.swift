@@ -5,18 +5,20 @@ package import MeshMembership
 
 /// The assessment of a site, which follows from those of its servers.
 package struct SiteHealth: Sendable {
-    /// The worst that applies, in the order in which sites should be looked at.
+    /// The state of a site, the worst first. Raw values are part of the API.
+    ///
+    /// A site is `dark` if all its servers are unreachable, and `partly` if some are. It is
+    /// `troubled` if it has a fault, `behind` if replication has stalled, and `well` if it is
+    /// healthy.
     package enum Verdict: String, CaseIterable, Sendable {
         case dark, partly, troubled, behind, unknown, well
     }
 
-    /// The site's name.
     package let site: String
     /// Its members, by name.
     package let servers: [ServerStanding]
     /// The most urgent first.
     package let issues: [HealthIssue]
-    /// The worst that applies.
     package let verdict: Verdict
     /// How long it has been `dark` or `partly`; nil otherwise.
     package let inVerdictFor: Duration?
@@ -60,7 +62,7 @@ package struct SiteHealth: Sendable {
     /// When the first TLS certificate of its servers expires, in seconds since 1970.
     package var certificateExpiry: UInt64? { servers.compactMap(\.report?.certificateExpiry).min() }
 
-    /// The most records that one of its servers lacks; nil if that is not known of one.
+    /// The largest lag among its servers; nil if the lag of any is unknown.
     package var lack: Lack? {
         let all = servers.map(\.lack)
         guard !all.contains(nil) else { return nil }
