@@ -66,7 +66,7 @@ extension [Effect] {
                 until: bench.now.advanced(by: within)))
     }
 
-    /// What a server says, or what another says in its name.
+    /// An encoded acknowledgement in the name of `server`. Passing another key forges it.
     private func word(
         of server: DataDirectory.Identity, signed key: SigningKey? = nil, commit: Digest? = nil,
         log: LogName? = nil, through: UInt64 = 1
@@ -81,7 +81,7 @@ extension [Effect] {
         return LinkMessage.holding(name + truth.encoded.dropFirst(name.count)).encoded
     }
 
-    @Test func `of two servers comes once a neighbour says that it holds the commit`() throws {
+    @Test func `by two servers is reached once a neighbour confirms the commit`() throws {
         var bench = bench()
         let (id, _) = bench.link(near.certificate, dialled: true)
         _ = bench.give(.committed([mine]))
@@ -98,7 +98,7 @@ extension [Effect] {
         #expect(bench.give(want(.site(2), 2, at: bench)).acknowledged.first?.reached.isMet == true)
     }
 
-    @Test func `counts a server once, however often it says so`() throws {
+    @Test func `counts once per server, even if it is repeated`() throws {
         var bench = bench()
         let (id, _) = bench.link(near.certificate, dialled: true)
         _ = bench.give(.committed([mine]))
@@ -108,7 +108,7 @@ extension [Effect] {
         #expect(bench.give(.message(other, word(of: gateway))).acknowledged.count == 1)
     }
 
-    @Test func `does not count who holds something else in that place`() throws {
+    @Test func `does not count if it names another commit hash`() throws {
         var bench = bench()
         let (id, _) = bench.link(near.certificate, dialled: true)
         _ = bench.give(.committed([mine]))
@@ -118,14 +118,14 @@ extension [Effect] {
         #expect(bench.engine.counters[.holdingOther] == 1)
     }
 
-    @Test func `of the centre is not made by whoever passes it on`() throws {
+    @Test func `of the centre cannot be forged by the relaying gateway`() throws {
         var bench = bench()
         let (id, _) = bench.link(gateway.certificate, dialled: true)
         _ = bench.give(.known([KnownNode(centre.certificate)]))
         _ = bench.give(.committed([mine]))
         let asked = bench.give(want(.central, at: bench))
         #expect(asked.wants.map(\.want) == [WantMessage(mine.log, through: 1, .centre)])
-        // It speaks for itself, and it signs in the centre's name.
+        // The gateway sends its own acknowledgement, and then forges the centre's.
         #expect(bench.give(.message(id, word(of: gateway))).acknowledged.isEmpty)
         let forged = bench.give(.message(id, word(of: centre, signed: gateway.nodeKey)))
         #expect(forged.acknowledged.isEmpty)
@@ -134,7 +134,7 @@ extension [Effect] {
         #expect(told.acknowledged.first?.reached.isMet == true)
     }
 
-    @Test func `does not count a server that nobody has shown`() throws {
+    @Test func `does not count until the sender's certificate is known`() throws {
         var bench = bench()
         let (id, _) = bench.link(gateway.certificate, dialled: true)
         _ = bench.give(.committed([mine]))
@@ -144,7 +144,7 @@ extension [Effect] {
         #expect(told.sent.contains { $0.message == .wantCertificate(centre.certificate.node) })
     }
 
-    @Test func `that is not reached in time says what was`() throws {
+    @Test func `that times out reports the replicas reached so far`() throws {
         var bench = bench()
         let (id, _) = bench.link(near.certificate, dialled: true)
         _ = bench.give(.committed([mine]))
@@ -152,7 +152,7 @@ extension [Effect] {
         _ = bench.give(.message(id, word(of: near)))
         let early = bench.wait(1.6)
         #expect(early.acknowledged.isEmpty)
-        #expect(early.wants.count >= 2, "it is asked for again")
+        #expect(early.wants.count >= 2, "the request is repeated")
         let late = bench.wait(0.6)
         #expect(late.acknowledged.map(\.number) == [1])
         #expect(late.acknowledged.first?.reached.isMet == false)
@@ -160,7 +160,7 @@ extension [Effect] {
         #expect(bench.wait(2).wants.isEmpty, "nobody waits any more")
     }
 
-    @Test func `of a write of an earlier process needs the store to say what it was`() throws {
+    @Test func `of a write from before a restart needs the commit hash from the store`() throws {
         var bench = bench()
         let (id, _) = bench.link(near.certificate, dialled: true)
         let asked = bench.give(want(.site(2), at: bench))
@@ -172,7 +172,7 @@ extension [Effect] {
         #expect(bench.give(.message(id, word(of: near))).acknowledged.count == 1)
     }
 
-    @Test func `is refused at once where too many wait`() throws {
+    @Test func `is refused at once if too many writes are waiting`() throws {
         var bench = bench()
         _ = bench.give(.committed([mine]))
         for number in 1...UInt64(Acknowledgements.waitingMax) {
@@ -198,7 +198,7 @@ extension [Effect] {
         #expect(bench.give(hurried).timers == [.milliseconds(5)])
     }
 
-    /// A later commit of the log of `mine`.
+    /// A later commit in the log of `ownCommit`.
     private func commit(_ sequence: UInt64) throws -> CommitsMessage {
         let writer = PeerWriter(own, life: 1)
         return writer.message(mine.scope, [try writer.record("k")], first: sequence)
@@ -269,7 +269,7 @@ extension [Effect] {
         _ log: LogName, _ through: UInt64 = 1, _ whose: WantMessage.Whose = .receiver
     ) -> [UInt8] { LinkMessage.want(WantMessage(log, through: through, whose).encoded).encoded }
 
-    @Test func `is given once the commit is on the disk here, and for each step after it`() throws {
+    @Test func `is sent once the requested commit is durable`() throws {
         var bench = Bench(near.certificate, key: near.nodeKey)
         let (id, _) = bench.link(own.certificate, dialled: false)
         let asked = bench.give(.message(id, ask(mine.log)))
@@ -277,7 +277,7 @@ extension [Effect] {
         #expect(bench.give(.commitFound(id, mine.log, nil)).holdings.isEmpty)
         var outcome = IngestOutcome()
         (outcome.stored, outcome.frontier, outcome.hasAdvanced) = (1, 1, true)
-        // Two machines wrote it: nothing is said.
+        // The outcome has no commit hash, as after a fork, so nothing is acknowledged.
         #expect(bench.judge(id, mine, outcome).holdings.isEmpty)
         outcome.commit = TestMesh.bytes(5, 5)
         let told = bench.judge(id, mine, outcome).holdings
@@ -285,12 +285,12 @@ extension [Effect] {
         #expect(told.first?.holding.isAuthentic(in: Bench.mesh) == true)
         #expect(told.first?.holding.holder == near.certificate.node)
         #expect(bench.judge(id, mine, outcome).holdings.isEmpty, "nobody asked for more")
-        // What came whole needs no look at the disk.
+        // A commit that arrived complete needs no lookup in the store.
         let again = bench.give(.message(id, ask(mine.log)))
         #expect(again.holdings.count == 1 && again.measured.isEmpty)
     }
 
-    @Test func `is given at each step to whoever asks on and on`() {
+    @Test func `is sent at each advance to a peer with several open requests`() {
         var questions = HoldingQuestions<Int>()
         for place: UInt64 in [1, 9, 5] { _ = questions.ask(mine.log, through: place, by: 7) }
         let told = [3, 3, 20].map { questions.take(mine.log, through: $0) }
@@ -298,7 +298,7 @@ extension [Effect] {
         #expect(questions.isEmpty)
     }
 
-    @Test func `is not given for records that whoever brought the log left out`() throws {
+    @Test func `is not sent if a peer other than the author omitted records`() throws {
         let commit = mine.commits[0]
         let bare = CommitsMessage(
             scope: mine.scope, author: mine.author, after: 0, through: 1,
@@ -321,7 +321,7 @@ extension [Effect] {
         }
     }
 
-    @Test func `is not given about what others wrote, nor without limit`() throws {
+    @Test func `is refused for another site's log, and beyond the request limit`() throws {
         var bench = Bench(near.certificate, key: near.nodeKey)
         let (id, _) = bench.link(centre.certificate, dialled: false)
         #expect(bench.give(.message(id, ask(mine.log))).measured.isEmpty)
@@ -334,7 +334,7 @@ extension [Effect] {
         #expect(bench.engine.counters[.wantOverLimit] == 1)
     }
 
-    @Test func `of the centre goes through whoever keeps the site's links`() throws {
+    @Test func `of the centre is relayed by the gateway`() throws {
         var bench = Bench(gateway.certificate, key: gateway.nodeKey)
         let (far, _) = bench.link(centre.certificate, dialled: true)
         let (id, _) = bench.link(own.certificate, dialled: false)
@@ -342,7 +342,7 @@ extension [Effect] {
         let asked = bench.give(.message(id, ask(mine.log, 1, .centre)))
         #expect(asked.wants.map(\.id) == [far])
         #expect(asked.wants.first?.want == WantMessage(mine.log, through: 1, .receiver))
-        // What it would pass on it verifies.
+        // The gateway verifies an acknowledgement before it relays it.
         let forged = word(of: centre, signed: gateway.nodeKey)
         #expect(bench.give(.message(far, forged)).holdings.isEmpty)
         _ = bench.give(.message(id, ask(mine.log, 1, .centre)))

@@ -9,7 +9,7 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-@Suite struct `A box that waits to be approved` {
+@Suite struct `A server that awaits approval` {
     private let mesh: TestMesh
     private let own: Certificate
     private let box: Certificate
@@ -26,7 +26,7 @@ import Testing
         effects.contains { if case .store(.findCertificates(_, node)) = $0 { true } else { false } }
     }
 
-    @Test func `has no link, is no member, and is shown to the operator once`() {
+    @Test func `gets no link or membership, and is reported to the operator once`() {
         var bench = Bench(own)
         let (id, effects) = bench.link(box, dialled: false)
         #expect(effects.sent.isEmpty)
@@ -37,7 +37,7 @@ import Testing
         let ends = bench.give(.certificatesFound(id, []))
         #expect(ends.closed == [id])
         #expect(ends.sent.isEmpty)
-        // Whatever it says is late.
+        // Its messages are dropped and counted as late.
         _ = bench.give(.message(id, LinkMessage.ping(1).encoded))
         #expect(bench.engine.counters[.messageLate] == 1)
         _ = bench.give(.linkDown(id, reason: .transport("")))
@@ -48,7 +48,7 @@ import Testing
         #expect(notes.count == 1)
     }
 
-    @Test func `is handed its approval by whoever holds it, and is a member with that`() {
+    @Test func `receives its approved certificate from a peer, and then becomes a member`() {
         var bench = Bench(own)
         let (id, _) = bench.link(box, dialled: false)
         let effects = bench.give(.certificatesFound(id, [approved.encoded]))
@@ -60,7 +60,7 @@ import Testing
         #expect(bench.engine.waitingBoxes(bench.now).isEmpty)
     }
 
-    @Test func `says nothing itself, and takes nothing but its approval or a revocation`() {
+    @Test func `sends nothing, and accepts only its approval or a revocation`() {
         var bench = Bench(box)
         let (id, effects) = bench.link(own, dialled: true)
         #expect(effects.sent.isEmpty)
@@ -77,7 +77,7 @@ import Testing
         #expect(bench.engine.counters[.messageLate] == 1)
     }
 
-    @Test func `keeps no connection that says nothing, and none with another that waits`() {
+    @Test func `closes idle connections and those with other unapproved servers`() {
         var bench = Bench(box)
         let (id, _) = bench.link(own, dialled: true)
         let other = mesh.identity("kiosk", needsApproval: true).certificate
@@ -86,13 +86,13 @@ import Testing
         #expect(bench.wait(12).closed.contains(id))
     }
 
-    @Test func `calls ever more seldom, down to twice a minute`() {
+    @Test func `backs off to two dials a minute`() {
         var bench = Bench(box, seeds: ["h:7374"])
         #expect((4...8).contains(bench.dials(own, seconds: 60)))
         #expect((6...15).contains(bench.dials(own, seconds: 300)))
     }
 
-    @Test func `leaves room for others, however many identities are made with its ticket`() {
+    @Test func `cannot fill the approval queue with identities from one ticket`() {
         var bench = Bench(own)
         func call(_ card: Certificate) {
             let (id, _) = bench.link(card, dialled: false)
@@ -111,7 +111,7 @@ import Testing
         #expect(bench.engine.waitingBoxes(bench.now).isEmpty)
     }
 
-    @Test func `is turned away for good once its ticket was cancelled`() {
+    @Test func `is rejected once its ticket is revoked`() {
         var bench = Bench(own)
         let document = Revocation(
             of: .zero, created: 1, reason: "", cuts: [], serials: [box.ticket.serial],
@@ -125,7 +125,7 @@ import Testing
 }
 
 @Suite struct `A fingerprint` {
-    @Test func `is compared without hyphens, case and blanks, and whole`() throws {
+    @Test func `matches regardless of hyphens, case and spaces, but only in full`() throws {
         let mesh = try TestMesh()
         let print = mesh.identity("till", needsApproval: true).certificate.fingerprint
         let text = "\(print)"

@@ -66,7 +66,7 @@ private struct ClientBench {
         #expect(bench.run(30, [Traffic(failed: 9, cause: "exists")]) == [.requestsRefused])
     }
 
-    @Test func `the issue of a quiet shop lasts from one sale to the next`() {
+    @Test func `an issue persists between infrequent failing requests`() {
         var bench = ClientBench()
         for sale in 1...10 {
             _ = bench.run(5, [Traffic(failed: 1)])
@@ -75,7 +75,7 @@ private struct ClientBench {
         #expect(bench.run(400) == [])
     }
 
-    @Test func `it also lasts if the cashier repeats each sale`() {
+    @Test func `an issue persists between infrequent bursts of retries`() {
         var bench = ClientBench()
         for sale in 1...4 {
             _ = bench.run(15, [Traffic(failed: 1)])
@@ -85,7 +85,7 @@ private struct ClientBench {
     }
 
     @Test(arguments: ["unauthorised", "token_revoked"])
-    func `strangers count only if there are several and they are the majority`(cause: String) {
+    func `unauthenticated hosts count only as a majority of at least two`(cause: String) {
         var bench = ClientBench()
         let two: [Traffic] = [.stranger(1, cause), .stranger(2, cause)]
         let tills = [Traffic(served: 1), Traffic(host: "10.0.0.2", served: 1)]
@@ -94,7 +94,7 @@ private struct ClientBench {
         #expect(bench.run(30, two) == [.requestsRefused])
     }
 
-    @Test func `one till counts if the last token was revoked`() {
+    @Test func `one unauthenticated host counts if the last token was revoked`() {
         var bench = ClientBench()
         bench.facts.canTokensWrite = false
         #expect(bench.run(60, [.stranger(1, "unauthorised")]) == [])
@@ -104,7 +104,7 @@ private struct ClientBench {
             ])
     }
 
-    @Test func `a flood of strangers displaces no client`() {
+    @Test func `a flood of unauthenticated hosts evicts no client`() {
         var bench = ClientBench()
         let flood = (0..<2000).map { Traffic(token: nil, host: "\($0)", failed: 1, cause: "x") }
         _ = bench.run(30, flood + [Traffic(failed: 1)])
@@ -137,7 +137,7 @@ private struct ClientBench {
     @Test(arguments: [
         (365, 31, false), (365, 29, true), (9, 4, false), (9, 2, true), (6, 1, false),
     ])
-    func `a token in use is due near the end of its life`(days: Int, left: Int, isDue: Bool) {
+    func `a token in use is reported before it expires`(days: Int, left: Int, isDue: Bool) {
         var bench = ClientBench()
         bench.facts.tokens = [("till", .seconds(days * 86_400), .seconds(left * 86_400))]
         #expect(bench.run(5) == [])

@@ -48,3 +48,14 @@ import Testing
         #expect(verdict.error == hour)
     }
 }
+
+@Suite struct `A host's clock` {
+    @Test func `is corrected only by a majority of at least two peers`() {
+        var clock = HostClock()
+        #expect(clock.judge([.seconds(9000)]) == nil)
+        #expect(clock.judge([.seconds(9000), .zero]) == nil)
+        #expect(clock.judge([.seconds(9000), .seconds(9001), .zero]) == .zero - .seconds(9000))
+        #expect(clock.judge([.seconds(9000), .seconds(9001), .zero]) == nil, "unchanged")
+        #expect(clock.judge([.zero, .zero]) == .zero)
+    }
+}

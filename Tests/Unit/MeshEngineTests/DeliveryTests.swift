@@ -11,7 +11,7 @@ import Testing
 
 @testable import MeshEngine
 
-@Suite struct `Unsent records` {
+@Suite struct `Records that await the centre's confirmation` {
     private let mesh: TestMesh
     private let own: Certificate
     private let neighbour: Certificate
@@ -93,7 +93,7 @@ import Testing
         #expect(positions(bench.wait(2), to: far).isEmpty)
     }
 
-    @Test func `are asked about at other neighbours than the gateway only when late`() throws {
+    @Test func `are polled at neighbours other than the gateway only when late`() throws {
         var bench = Bench(own)
         let others: [Certificate] = [neighbour, mesh.identity("c", site: "s1").certificate]
         let links = others.map { ($0.node, bench.link($0, dialled: true, wireVersion: 2).0) }
@@ -107,7 +107,7 @@ import Testing
         }
     }
 
-    @Test func `are asked about as soon as a neighbour links after a crash`() {
+    @Test func `are polled as soon as a neighbour links after a crash`() {
         var bench = Bench(own)
         let stored = StoredDelivery(write.log, confirmed: 2, frontier: 5, age: .seconds(200))
         _ = bench.give(.recalledDelivery([stored]))

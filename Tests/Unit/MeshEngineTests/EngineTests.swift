@@ -27,13 +27,13 @@ import Testing
         third = mesh.identity("centre", site: "hq", central: true).certificate
     }
 
-    @Test func `compares at once with whom it dialled, and waits for whom dialled it`() {
+    @Test func `starts anti-entropy at once only on a link that it dialled`() {
         var bench = Bench(own)
         #expect(bench.link(peer, dialled: true).1.comparisons == 1)
         #expect(bench.link(third, dialled: false).1.comparisons == 0)
     }
 
-    @Test func `keeps of two links the one that the lower identity dialled`() {
+    @Test func `resolves duplicate links in favour of the one that the lower node dialled`() {
         let (lower, higher) = own.node < peer.node ? (own, peer) : (peer, own)
         for order in [[true, false], [false, true]] {
             var low = Bench(lower)
@@ -45,7 +45,7 @@ import Testing
                 lowClosed += low.link(higher, dialled: lowDialled).1.closed
                 highClosed += high.link(lower, dialled: !lowDialled).1.closed
             }
-            // Both ends closed the same one, and what is left was dialled by the lower.
+            // Both ends close the same link, and keep the one that the lower node dialled.
             #expect(lowClosed == highClosed)
             survivors = low.engine.peers.map { $0.origin.dialled != nil }
             #expect(survivors == [true])
@@ -70,7 +70,7 @@ import Testing
         #expect(bench.engine.peers.first { $0.certificate == third }?.roundTrip != nil)
     }
 
-    @Test func `ends a neighbour's dead link however often it asks, and dials where he is now`() {
+    @Test func `closes a dead link despite repeated network changes, and dials the new address`() {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: true)
         _ = bench.give(.beaconReceived(peer.node, Incarnation(1), address: "new:7374"))
@@ -87,7 +87,7 @@ import Testing
         #expect(effects.dialled == ["new:7374"])
     }
 
-    @Test func `dials a peer whose link ended at the last addresses of its beacons, and no others`()
+    @Test func `redials a disconnected peer only at its latest beacon addresses`()
     {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: true)
@@ -99,7 +99,7 @@ import Testing
         #expect(Set(ended.dialled) == Set((10 - most..<10).map { "h\($0):7374" }))
     }
 
-    @Test func `closes a link on a malformed message, an unasked answer or a turn out of order`() {
+    @Test func `closes a link on a malformed, unsolicited or out-of-order message`() {
         for bytes in [
             [201],
             LinkMessage.syncAnswer(SyncTurn([.inStep([UInt8](repeating: 0, count: 16))]).encoded)
@@ -114,7 +114,7 @@ import Testing
         }
     }
 
-    @Test func `skips a message of a later version that may be skipped`() {
+    @Test func `ignores an optional message of a later version`() {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: false)
         #expect(bench.give(.message(id, [200, 1, 2])).closed.isEmpty)
@@ -139,7 +139,7 @@ import Testing
     }
 
     @Test
-    func `tells its own commits to all who may read them, and others' only where they are wanted`()
+    func `pushes its own commits to all readers, and relays others between sites`()
         throws
     {
         var bench = Bench(own)
@@ -147,23 +147,23 @@ import Testing
         let (centre, _) = bench.link(third, dialled: false)
         let told = bench.give(.committed([try mesh.message(own)])).sent.map(\.id)
         #expect(Set(told) == [neighbour, centre])
-        // What a neighbour wrote the centre hears from the gateway, which this node is.
+        // This node is the gateway, so it relays a neighbour's commit to the centre.
         var stored = IngestOutcome()
         stored.stored = 1
         stored.authorSite = "s1"
         stored.frontier = 1
         let own = try mesh.message(peer)
         #expect(bench.judge(neighbour, own, stored).sent.contains { $0.id == centre })
-        // What the centre tells of it goes to nobody who has it.
+        // The same commit from the centre is not echoed back.
         let echo = bench.judge(centre, own, stored).sent
         #expect(!echo.contains { if case .commits = $0.message { $0.id == centre } else { false } })
-        // What the centre wrote the neighbour may not have heard.
+        // The centre's own commit is relayed to the neighbour.
         stored.authorSite = "hq"
         let news = try mesh.message(third)
         #expect(bench.judge(centre, news, stored).sent.contains { $0.id == neighbour })
     }
 
-    @Test func `never has more on its way to a peer than its limit`() throws {
+    @Test func `stops pushing commits when the flow-control window is full`() throws {
         var limits = EngineLimits()
         limits.bytesInFlight = 100_000
         var bench = Bench(own, limits: limits)
@@ -176,13 +176,13 @@ import Testing
         #expect(bench.engine.counters[.pushOverLimit] == 8)
         #expect(bench.engine.peers.first?.recordsInFlight == 2)
         #expect(
-            bench.engine.allExchanges[peer.node]?.behind == 8, "the next comparison brings them")
+            bench.engine.allExchanges[peer.node]?.behind == 8, "the next round delivers them")
         _ = bench.give(.message(id, LinkMessage.credit(200_000).encoded))
         #expect(bench.engine.peers.first?.recordsInFlight == 0)
         #expect(bench.give(.committed([big])).sent.count == 1)
     }
 
-    @Test func `compares ever more seldom with a peer that never agrees`() {
+    @Test func `backs off anti-entropy with a peer that never gets in sync`() {
         var bench = Bench(own)
         let (id, first) = bench.link(peer, dialled: true)
         var comparisons = 0
@@ -204,11 +204,11 @@ import Testing
         #expect((4...16).contains(comparisons))
     }
 
-    @Test func `gives up a comparison that the peer never answers, and begins another`() {
+    @Test func `abandons a round to which the peer never responds, and begins another`() {
         var bench = Bench(own)
         let (id, first) = bench.link(peer, dialled: true)
         guard let session = first.session else {
-            Issue.record("no comparison began")
+            Issue.record("no round began")
             return
         }
         var asked = SyncSession.Outcome()
@@ -227,11 +227,11 @@ import Testing
         #expect(bench.engine.counters[.syncUnanswered] == 1)
     }
 
-    @Test func `takes an answer that comes after all for late, and keeps the link`() {
+    @Test func `tolerates one late response to an abandoned round`() {
         var bench = Bench(own)
         let (id, first) = bench.link(peer, dialled: true)
         guard let session = first.session else {
-            Issue.record("no comparison began")
+            Issue.record("no round began")
             return
         }
         var asked = SyncSession.Outcome()
@@ -264,7 +264,7 @@ import Testing
         #expect(bench.engine.counters[.commitsOverCredit] == 1)
     }
 
-    @Test func `gives way to the gateway once that holds a link with another site, not before`() {
+    @Test func `closes its WAN link only once the gateway has one`() {
         var bench = Bench(own)
         let (far, _) = bench.link(third, dialled: true)
         let (near, _) = bench.link(peer, dialled: false)
@@ -272,7 +272,7 @@ import Testing
         for (wan, expected) in [(Presence.WAN.untried, []), (.linked, [far])]
             as [(Presence.WAN, [LinkID])]
         {
-            // The neighbour wants it more than this node does.
+            // The neighbour has the higher gateway priority.
             let presence = Presence(
                 key: peerKey, mesh: Bench.mesh,
                 version: .init(incarnation: 1, counter: UInt64(wan.rawValue)), status: .alive,
@@ -284,7 +284,7 @@ import Testing
         }
     }
 
-    @Test func `compares over no link with another site once a neighbour has one`() {
+    @Test func `starts no round on a WAN link if the gateway has its own`() {
         var bench = Bench(own)
         let (near, _) = bench.link(peer, dialled: false)
         let presence = Presence(
@@ -364,14 +364,14 @@ import Testing
         #expect(kept(first) == 1)
         _ = bench.give(.certificate(id, peer))
         let unasked = LinkMessage.certificate(third.encoded).encoded
-        // It may be that of another server with the same ticket as this one's.
+        // The extra certificate may prove that another server has used this server's ticket.
         #expect(kept(bench.give(.message(id, unasked))) == 1)
         _ = bench.give(.certificate(id, third))
         #expect(kept(bench.give(.message(id, unasked))) == 0)
         #expect(bench.engine.counters[.certificateUnasked] == 1)
     }
 
-    @Test func `dials no port of another service that a beacon names`() {
+    @Test func `does not dial a privileged port that a beacon advertises`() {
         var bench = Bench(own)
         #expect(
             bench.give(.beaconReceived(peer.node, Incarnation(1), address: "h:22")).dialled.isEmpty)

@@ -19,6 +19,8 @@ extension [Effect] {
     }
 }
 
+/// A fence is a server's promise never to apply a refused request. A round collects that promise
+/// from the other servers of the site.
 @Suite struct `A fence round` {
     private let mesh: TestMesh
     private let own: DataDirectory.Identity

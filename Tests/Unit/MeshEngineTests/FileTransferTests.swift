@@ -23,6 +23,7 @@ extension [Effect] {
 @Suite struct `A file on a link` {
     private let scope = Scope("photos@site/s1")!
     private let author: Author
+    /// A small commit in another scope, which the file must not delay.
     private let order: CommitsMessage
     private let id: LinkID
     private var bench: Bench

@@ -164,7 +164,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
         #expect(events.isEmpty)
     }
 
-    @Test mutating func `steps back after a hold-down that each relapse doubles`() {
+    @Test mutating func `ends a bypass after a hold-down that each relapse doubles`() {
         for period in [30, 60, 120] {
             stallAndBypass()
             #expect(run(period) == period - 1)
@@ -172,7 +172,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
         }
     }
 
-    @Test mutating func `steps back only on evidence that is newer than the stall`() {
+    @Test mutating func `ends a bypass only on evidence that is newer than the stall`() {
         stallAndBypass()
         for withheld in [GatewayMonitor.Evidence.responsive, .inSync(at(1)), .unresponsive] {
             evidence = { _ in withheld }
@@ -182,7 +182,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
         #expect(run(30) == 29)
     }
 
-    @Test mutating func `finishes a download before it steps back`() {
+    @Test mutating func `finishes a download before it ends a bypass`() {
         stallAndBypass(Self.release)
         (seen.gateway, seen.demands) = (nil, [Self.release])
         #expect(run(1000) { $0.progressed(Self.release, now: $1) } == 1000)
@@ -190,7 +190,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
         #expect(run(1) == 0)
     }
 
-    @Test mutating func `steps back from a download that nobody can complete`() {
+    @Test mutating func `ends a bypass if the download stalls on its own link too`() {
         stallAndBypass(Self.release)
         (seen.gateway, seen.demands) = (nil, [Self.release])
         #expect(run(1000) == 29)

@@ -257,7 +257,7 @@ private let localCases: [Case] = [
         #expect(verdict(server("a", .left)) == nil)
     }
 
-    @Test func `call a site dark since the last of its servers was heard`() {
+    @Test func `date a site's outage from when its last server became unreachable`() {
         let site = shop([server("a", .away, since: 9000), server("b", .away, since: 60)])
         #expect(site?.inVerdictFor == .seconds(60))
     }
@@ -325,7 +325,7 @@ extension ServerFacts {
     }
 
     @Test(arguments: localCases.filter { !$0.issues.contains(.revoked) })
-    fileprivate func `includes the shop's own`(_ example: Case) throws {
+    fileprivate func `includes the issues that the shop sees locally`(_ example: Case) throws {
         let local = Assessment(example.facts)
         let codes = local.own.issues.map(\.code)
         let troubles = ServerReport.Trouble.all.filter { $0.code.map(codes.contains) == true }

@@ -10,7 +10,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// `s2` has the slot 47ad, and `s1` has 8fb4.
+/// Each partition (shard) of the centre serves a range of hash slots. The site `s2` hashes to the
+/// slot 47ad, and `s1` to 8fb4.
 private let (lower, upper) = (SiteRange(0...0x7fff), SiteRange(0x8000...0xffff))
 
 extension TestMesh {

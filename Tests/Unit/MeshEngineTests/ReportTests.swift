@@ -11,7 +11,7 @@ import Testing
 
 @testable import MeshEngine
 
-@Suite struct `What servers say of themselves` {
+@Suite struct `Server health reports` {
     private let mesh: TestMesh
     private let own: Certificate
     private let neighbour: DataDirectory.Identity
@@ -63,7 +63,7 @@ import Testing
             now: bench.now)
     }
 
-    @Test func `go on to whoever may hear of them, once, and to no other site`() {
+    @Test func `are forwarded once to the centre, and not to other sites`() {
         var bench = Bench(own)
         let (near, _) = bench.link(neighbour.certificate, dialled: true)
         let (far, _) = bench.link(centre, dialled: true)
@@ -75,7 +75,7 @@ import Testing
         #expect(other != far)
     }
 
-    @Test func `are kept from whoever is not their author`() {
+    @Test func `are rejected if forged, and the third forgery closes the link`() {
         var bench = Bench(own)
         let (near, _) = bench.link(neighbour.certificate, dialled: true)
         var forged = bytes()
@@ -88,7 +88,7 @@ import Testing
         #expect(bench.give(.message(near, said(forged))).closed == [near])
     }
 
-    @Test func `are spoken as soon as something is wrong, and seldom where nothing happens`() {
+    @Test func `are sent at once on a fault, and rarely while nothing changes`() {
         var bench = Bench(own)
         let (_, _) = bench.link(centre, dialled: true)
         #expect(reports(bench.give(holdings([menu: 1]))).count == 1)
@@ -105,7 +105,7 @@ import Testing
         #expect(told.first?.1.content.troubles == [.diskFull])
     }
 
-    @Test func `carry the first assessment, and hurry only for a change of codes`() {
+    @Test func `wait for the first assessment, and are sent early only if issue codes change`() {
         func issues(_ detail: UInt8) -> Input {
             let details = [UInt8](repeating: detail, count: ReportedIssue.byteCountMax - 5)
             return .maintenance(.issues([ReportedIssue(code: "x", subject: "", details: details)]))
@@ -140,7 +140,7 @@ import Testing
     }
 
     @Test
-    func `tell what a server lacks, but for what was on its way, and only while they are fresh`() {
+    func `give a server's lag without the records in transit, and become stale`() {
         var bench = Bench(own)
         let (near, _) = bench.link(centre, dialled: true)
         _ = bench.give(
@@ -157,7 +157,7 @@ import Testing
         #expect(bench.engine.reports.all.values.first?.isFresh(now: bench.now) == false)
     }
 
-    @Test func `tell of a copy of their server as long as it is heard`() {
+    @Test func `list a duplicate of their server while its beacons arrive`() {
         var bench = Bench(own)
         let (_, _) = bench.link(centre, dialled: true)
         _ = bench.give(.duplicateBeaconReceived)
@@ -166,7 +166,7 @@ import Testing
         #expect(reports(bench.give(holdings([:]))).first?.1.content.troubles == [])
     }
 
-    @Test func `reach the copy at once, by a beacon`() {
+    @Test func `are preceded by one immediate beacon when a duplicate is detected`() {
         var bench = Bench(own)
         func sendsBeacon() -> Bool {
             bench.wait(0.2).contains { if case .beacon = $0 { true } else { false } }
@@ -179,7 +179,7 @@ import Testing
         #expect(!sendsBeacon())
     }
 
-    @Test func `go on where a server was put back and does not know how far it had counted`() throws
+    @Test func `continue from their latest version after a restore from a snapshot`() throws
     {
         let identity = mesh.identity("a", site: "s1")
         var old = Bench(identity.certificate, key: identity.nodeKey)
@@ -194,7 +194,7 @@ import Testing
         #expect(next.version > later.version)
     }
 
-    @Test func `are answered with the later one that is known, to their author alone`() {
+    @Test func `that are outdated make the receiver send their author the newer one`() {
         var bench = Bench(own)
         let (near, _) = bench.link(neighbour.certificate, dialled: true)
         _ = bench.give(.message(near, said(bytes(7))))
@@ -203,7 +203,7 @@ import Testing
         #expect(answer.first?.1.version.counter == 7)
     }
 
-    @Test func `count for more than a link that ended before them`() throws {
+    @Test func `override the lag from a link that ended earlier`() throws {
         var bench = Bench(own)
         let (direct, _) = bench.link(neighbour.certificate, dialled: false)
         bench.finish(try bench.beginRound(on: direct), on: direct, peerLacks: 0)
@@ -217,7 +217,7 @@ import Testing
         #expect(standing(bench).state == .away && standing(bench).lack?.count == 0)
     }
 
-    @Test func `outlive a restart of who heard them, with their age`() {
+    @Test func `are restored with their age after the receiver restarts`() {
         var bench = Bench(own)
         let known = KnownNode(neighbour.certificate, report: (bytes(), .seconds(7200)))
         _ = bench.give(.known([known]))

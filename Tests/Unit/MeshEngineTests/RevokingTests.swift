@@ -10,7 +10,7 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-@Suite struct `An engine that hears of a revocation` {
+@Suite struct `An engine that learns of a revocation` {
     private let mesh: TestMesh
     private let own: Certificate
     private let peer: Certificate
@@ -29,7 +29,7 @@ import Testing
             mesh: mesh.root.meshID)
     }
 
-    @Test func `has no link with a revoked node: it is shown why, and never dialled again`() {
+    @Test func `sends it to the revoked node, closes the link and never redials`() {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: true)
         let document = revocation(of: peer)
@@ -50,7 +50,7 @@ import Testing
         #expect(bench.engine.membership.member(peer.node)?.state == .revoked)
     }
 
-    @Test func `that is revoked itself says so to its peers, and keeps to itself`() throws {
+    @Test func `of itself informs its peers, and then refuses all links`() throws {
         let seed = try #require(Address(host: "10.9.9.9", port: 7374))
         var bench = Bench(own, seeds: [seed])
         let (id, _) = bench.link(peer, dialled: true)
@@ -66,7 +66,7 @@ import Testing
         _ = bench.give(.linkDown(id, reason: .transport("closed")))
         let late = bench.wait(60)
         #expect(!late.contains { if case .beacon = $0 { true } else { false } })
-        // It asks now and then whether a newer root document has taken that back.
+        // It dials occasionally, because a newer root document may withdraw the revocation.
         func dials(_ effects: [Effect]) -> Int {
             effects.count { if case .dial = $0 { true } else { false } }
         }
@@ -86,7 +86,7 @@ import Testing
         #expect((1...2).contains(bench.dials(peer, seconds: 600)))
     }
 
-    @Test func `tells servers of another site at once who of theirs was revoked`() {
+    @Test func `sends it on a new link to a server of the revoked node's site`() {
         var bench = Bench(third)
         let known = bench.give(.known([KnownNode(peer)]))
         #expect(known.closed.isEmpty)
@@ -99,7 +99,7 @@ import Testing
         #expect(!none.sent.contains { $0.message == .revocation(document.encoded) })
     }
 
-    @Test func `looks at no more revocations of one peer than its limit`() {
+    @Test func `verifies a limited number of revocations per peer`() {
         var limits = EngineLimits()
         limits.revocationsShown = 2
         var bench = Bench(own, limits: limits)

@@ -68,7 +68,7 @@ import Testing
         }
     }
 
-    @Test func `does not stream what it pushed during the comparison`() throws {
+    @Test func `does not stream what it pushed during the anti-entropy round`() throws {
         let message = try mesh.message(own)
         var pushed = PushedRuns()
         pushed.add(message)
@@ -76,7 +76,7 @@ import Testing
         #expect(trimmed == .tail(message.scope, message.author, after: 1))
     }
 
-    @Test func `holds back only the turns that open a comparison`() {
+    @Test func `treats only the turns that open a round as ordering barriers`() {
         let summary = SyncTurn([.summary([], .all)]).encoded
         let scopes = SyncTurn([.scopes([])]).encoded
         let inStep = SyncTurn([.inStep([])]).encoded

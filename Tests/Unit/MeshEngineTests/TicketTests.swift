@@ -9,7 +9,7 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-@Suite struct `Two servers with one ticket` {
+@Suite struct `A reused enrolment ticket` {
     private let mesh: TestMesh
     private let own: Certificate
     private let first: Certificate
@@ -29,7 +29,7 @@ import Testing
             mesh: mesh.root.meshID)
     }
 
-    @Test func `are one member: the other is shown its certificate, and the operator both`() {
+    @Test func `admits only the first server, and is reported to the second and the operator`() {
         for isFirstHigher in [false, true] {
             let (first, second) = isFirstHigher ? (second, first) : (first, second)
             var bench = Bench(own)
@@ -52,7 +52,7 @@ import Testing
         }
     }
 
-    @Test func `are told apart over a restart, and by a certificate that only others showed`() {
+    @Test func `is detected from stored certificates after a restart`() {
         var bench = Bench(own)
         _ = bench.give(.known([KnownNode(second), KnownNode(first)]))
         let (id, effects) = bench.link(first, dialled: false)
@@ -60,7 +60,7 @@ import Testing
         #expect(bench.engine.doubles == [TicketDouble(first: second, second: first)])
     }
 
-    @Test func `are no members both once one is revoked, nor is a third that comes later`() {
+    @Test func `admits neither server nor a later one once it is revoked`() {
         var bench = Bench(own)
         let (id, _) = bench.link(first, dialled: false)
         _ = bench.link(second, dialled: false)
@@ -76,7 +76,7 @@ import Testing
         #expect(bench.engine.membership.member(third.node) == nil)
     }
 
-    @Test func `are one once a revocation keeps the ticket, whichever it names`() {
+    @Test func `admits the other server if a revocation names one and spares the ticket`() {
         for isFirst in [true, false] {
             var bench = Bench(own)
             let (id, _) = bench.link(first, dialled: false)
@@ -88,7 +88,7 @@ import Testing
             let stays = isFirst ? second : first
             if isFirst { #expect(bench.link(stays, dialled: false).1.closed == []) }
             #expect(bench.engine.membership.member(stays.node)?.state == .alive)
-            // Over a restart too, in whatever order they are read.
+            // The result is the same after a restart, whichever node is restored first.
             var next = Bench(own)
             _ = next.give(.revoked([document]))
             _ = next.give(.known([KnownNode(first), KnownNode(second)]))
@@ -96,7 +96,7 @@ import Testing
         }
     }
 
-    @Test func `are told apart by the tickets that a box had before`() {
+    @Test func `is detected among a server's earlier tickets`() {
         let key = TestMesh.key(45, 4)
         let old = mesh.identity("old", key: key).certificate
         let new = mesh.identity("new", key: key).certificate
@@ -106,7 +106,7 @@ import Testing
         #expect(bench.link(thief, dialled: false).1.closed.count == 1)
     }
 
-    @Test func `are told apart where a box joins again after its ticket was revoked`() {
+    @Test func `that is revoked lets its first user join again with a new ticket`() {
         let key = TestMesh.key(46, 4)
         let old = mesh.identity("old", key: key).certificate
         let new = mesh.identity("new", key: key).certificate
@@ -120,7 +120,7 @@ import Testing
         #expect(bench.engine.membership.member(new.node)?.state == .alive)
     }
 
-    @Test func `cost no memory for identities that a revoked ticket makes`() {
+    @Test func `that is revoked costs no memory for further identities`() {
         var bench = Bench(own)
         _ = bench.give(.revoked([revocation(of: second)]))
         for _ in 0..<50 {
@@ -131,7 +131,7 @@ import Testing
         #expect(bench.engine.membership.members.isEmpty)
     }
 
-    @Test func `are not dialled without end by the one that turns them away`() {
+    @Test func `makes peers back off from dialling the rejected server`() {
         var bench = Bench(own)
         _ = bench.link(first, dialled: false)
         var effects = bench.give(.beaconReceived(second.node, Incarnation(1), address: "h:7374"))
@@ -150,7 +150,7 @@ import Testing
         #expect((1...20).contains(count))
     }
 
-    @Test func `leave a box alone that has joined with a later ticket`() {
+    @Test func `that is revoked does not affect a server with a later ticket`() {
         let key = TestMesh.key(44, 4)
         let old = mesh.identity("old", key: key).certificate
         let new = mesh.identity("new", key: key).certificate
@@ -163,7 +163,7 @@ import Testing
         #expect(bench.engine.membership.member(new.node)?.state == .alive)
     }
 
-    @Test func `keep a server whose ticket was revoked to itself`() {
+    @Test func `that is revoked makes its first user close its links too`() {
         var bench = Bench(first)
         let (id, _) = bench.link(own, dialled: false)
         let document = revocation(of: second)
@@ -173,7 +173,7 @@ import Testing
         #expect(isRevoked)
     }
 
-    @Test func `do not dial without end where every link is closed at once`() {
+    @Test func `makes the rejected server back off once it learns of the reuse`() {
         func dials(_ isShown: Bool) -> Int {
             var bench = Bench(second)
             var count = 0

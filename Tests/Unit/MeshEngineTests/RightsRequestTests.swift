@@ -24,7 +24,7 @@ extension [Effect] {
     }
 }
 
-@Suite struct `Rights to take from a counter` {
+@Suite struct `Rights to decrement a bounded counter` {
     private let mesh: TestMesh
     private let own: DataDirectory.Identity
     private let near: DataDirectory.Identity
@@ -59,7 +59,7 @@ extension [Effect] {
         #expect(bench.engine.counters[.rightsRefused] == 1)
     }
 
-    @Test func `are wanted for so many counters at once, and no more`() {
+    @Test func `have a limit of 64 open requests per peer`() {
         var bench = bench()
         let (id, _) = bench.link(near.certificate, dialled: true)
         let wanted = (0..<70).flatMap { _ in bench.give(.message(id, wish)).wishes }
@@ -69,14 +69,14 @@ extension [Effect] {
         #expect(bench.give(.message(id, wish)).wishes.count == 1)
     }
 
-    @Test func `end the link where they are asked for by bytes that are none`() {
+    @Test func `close the link if their request is malformed`() {
         var bench = bench()
         let (id, _) = bench.link(near.certificate, dialled: true)
         let bytes = LinkMessage.rights(Array(message.encoded.dropLast())).encoded
         #expect(bench.give(.message(id, bytes)).closed == [id])
     }
 
-    @Test func `are asked of a linked holder, whose next record ends the wait`() throws {
+    @Test func `are requested from a linked holder, whose next record ends the wait`() throws {
         var bench = bench()
         let (id, _) = bench.link(near.certificate, dialled: true)
         let holders = [elsewhere, near].map {
@@ -162,7 +162,7 @@ extension [Effect] {
         #expect(results == [false, false, true])
     }
 
-    @Test func `that nobody gives are waited for 200 ms`() {
+    @Test func `are awaited for 200 ms if no holder responds`() {
         var bench = bench()
         _ = bench.link(near.certificate, dialled: true)
         let name = CounterCell.Transfer.name(of: near.certificate.node)

@@ -9,7 +9,7 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-@Suite struct `An address that a peer tells` {
+@Suite struct `A gossiped address` {
     private let own: Certificate
     private let peer: Certificate
     private let other: DataDirectory.Identity
@@ -21,7 +21,7 @@ import Testing
         other = mesh.identity("other")
     }
 
-    /// What is dialled once a peer has told where another server is.
+    /// Returns the addresses that are dialled after a peer gossips another server's address.
     private func dialled(_ bench: inout Bench, _ address: Address) -> [Address] {
         let (id, _) = bench.link(peer, dialled: false)
         _ = bench.give(.known([KnownNode(other.certificate)]))
@@ -35,7 +35,7 @@ import Testing
     }
 
     @Test(arguments: ["10.1.2.3:7374", "192.168.7.7:7374"])
-    func `is dialled in the networks where that may be`(text: String) throws {
+    func `is dialled within the allowed networks`(text: String) throws {
         var bench = Bench(own)
         _ = bench.give(
             .mayDial([
@@ -47,14 +47,14 @@ import Testing
     }
 
     @Test(arguments: ["203.0.113.5:22", "192.168.8.1:7374", "a.example:7374", "[2001:db8::1]:7374"])
-    func `is not dialled elsewhere, nor looked up as a name`(text: String) throws {
+    func `is not dialled if it is outside them or is a host name`(text: String) throws {
         var bench = Bench(own)
         _ = bench.give(.mayDial([try #require(IPNetwork("192.168.7.0/24"))]))
         #expect(dialled(&bench, try #require(Address(text))).isEmpty)
         #expect(bench.engine.counters[.toldOutside] == 1)
     }
 
-    @Test func `is dialled where it is a seed`() {
+    @Test func `is always dialled if it is a seed`() {
         let seed: Address = "a.example:7374"
         var bench = Bench(own, seeds: [seed])
         _ = bench.give(.mayDial([]))

@@ -10,7 +10,7 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-@Suite struct `A server that leaves for good` {
+@Suite struct `A server that leaves the mesh` {
     private let own: Certificate
     private let peer: Certificate
     private let stranger: Certificate
@@ -32,7 +32,8 @@ import Testing
 
     private static let summary = SyncTurn([.summary([UInt8](repeating: 1, count: 16), .all)])
 
-    /// A comparison begins: with what this end does, or with a turn of the peer's.
+    /// Begins an anti-entropy round. This end initiates it from `effects`, or the peer if that is
+    /// nil.
     private func begin(
         _ bench: inout Bench, _ id: LinkID, _ effects: [Effect]?
     ) throws -> SyncSession {
@@ -50,7 +51,7 @@ import Testing
         return session
     }
 
-    /// A comparison begins, and both are equal.
+    /// Runs a round that finds both ends equal.
     private func agree(
         _ bench: inout Bench, _ id: LinkID, _ effects: [Effect]?, windows: Int = 1
     ) throws -> [Effect] {
@@ -58,7 +59,7 @@ import Testing
         return bench.give(.compared(id, session, Self.inStep(windows: windows)))
     }
 
-    @Test func `hands over to a peer that is proven to hold what it holds`() throws {
+    @Test func `hands over to a peer that is proven to hold all its records`() throws {
         var bench = Bench(own)
         let (id, linked) = bench.link(peer, dialled: true)
         _ = try agree(&bench, id, linked + bench.wait(1))
@@ -69,7 +70,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `takes no proof from a comparison that began before its last write`(
+    func `ignores a round that began before its last write`(
         dialled: Bool
     ) throws {
         var bench = Bench(own)
@@ -82,7 +83,7 @@ import Testing
         #expect(try agree(&bench, id, dialled ? later : nil).handedOver == [.to(peer.node)])
     }
 
-    @Test func `does not hand over to a peer that may not read all of it`() throws {
+    @Test func `does not hand over to a peer that may not read all its scopes`() throws {
         var bench = Bench(own)
         let (id, linked) = bench.link(peer, dialled: true)
         _ = try agree(&bench, id, linked)
@@ -92,14 +93,14 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `stays where nobody holds all of it unless that is forced`(isForced: Bool) {
+    func `stays if no peer holds all its records, unless forced`(isForced: Bool) {
         var bench = Bench(own)
         _ = bench.link(peer, dialled: false)
         let answer = bench.give(.handOver(scopes: held, isForced: isForced)) + bench.wait(20)
         #expect(answer.handedOver == [isForced ? .toNobody : .refused])
     }
 
-    @Test func `is nobody's heir as long as it is to leave itself`() throws {
+    @Test func `announces its departure, and does not hand over to a departing peer`() throws {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: false)
         let said = bench.give(.handOver(scopes: held, isForced: false))
@@ -109,20 +110,20 @@ import Testing
         // The peer stays after all.
         _ = bench.give(.message(id, LinkMessage.leaving(false).encoded))
         #expect(try agree(&bench, id, nil).handedOver == [.to(peer.node)])
-        // Whoever links with it from now on hears of it before anything is compared.
+        // A new peer learns of the departure before its first round.
         let other = bench.link(stranger, dialled: true).1
         #expect(other.sent.contains { $0.message == .leaving(true) })
         #expect(bench.give(.stay).sent.contains { $0.message == .leaving(false) })
     }
 
     @Test(arguments: [true, false])
-    func `is handed over once all windows of scopes are equal, each since its last write`(
+    func `hands over only once every window of scopes was equal after its last write`(
         dialled: Bool
     ) throws {
         var bench = Bench(own)
         let (id, linked) = bench.link(peer, dialled: dialled)
         func next(_ effects: [Effect]) -> [Effect]? { dialled ? effects : nil }
-        // One window is compared before it is asked, and another begins before.
+        // One window is compared before the handover starts, and the second is in progress.
         let first = try agree(&bench, id, next(linked), windows: 2)
         let old = try begin(&bench, id, next(first))
         _ = bench.give(.handOver(scopes: held, isForced: false))
@@ -135,7 +136,6 @@ import Testing
     }
 }
 
-/// An index of nothing.
 private struct EmptyIndex: RecordIndex {
     func scopes() -> [Scope] { [] }
     func trie(of scope: Scope) -> AuthorTrie { AuthorTrie() }

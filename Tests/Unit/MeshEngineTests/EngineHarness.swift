@@ -10,7 +10,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// An engine with a hand on its inputs and an eye on its effects.
+/// Drives one engine in virtual time. The test plays the network and the store: it supplies the
+/// inputs and inspects the effects.
 struct Bench {
     var engine: Engine
     var now = Instant(nanoseconds: 0)
@@ -47,7 +48,7 @@ struct Bench {
         return (id, give(.linkUp(id, machine, origin)))
     }
 
-    /// A peer sends commits, and the store judges them.
+    /// Delivers a peer's commits, and responds with `outcome` in place of the store.
     mutating func judge(
         _ id: LinkID, _ message: CommitsMessage, _ outcome: IngestOutcome
     ) -> [Effect] {
@@ -63,7 +64,7 @@ struct Bench {
             give(.message(id, LinkMessage.syncTurn(summary.encoded).encoded)).session)
     }
 
-    /// The store finds that the peer lacks so many records; zero proves that both are in sync.
+    /// Responds to a turn in place of the store. A count of zero means that both ends are in sync.
     mutating func finish(_ session: SyncSession, on id: LinkID, peerLacks count: UInt64) {
         var outcome = SyncSession.Outcome()
         (outcome.theyLack, outcome.isInStep) = (count, count == 0)
@@ -73,9 +74,7 @@ struct Bench {
         _ = give(.compared(id, session, .outcome(outcome)))
     }
 
-    /// Time goes by, and whoever is dialled is that peer, whose link ends at once.
-    ///
-    /// - Returns: how often it was dialled.
+    /// Advances the time and counts the dials. Each reaches `peer`, whose link closes at once.
     mutating func dials(_ peer: Certificate, seconds: Int) -> Int {
         (0..<seconds).count { _ in
             guard wait(1).dialled == ["h:7374"] else { return false }
@@ -118,7 +117,7 @@ extension [Effect] {
 }
 
 extension TestMesh {
-    /// A commit of one record, alone in a message.
+    /// Returns a message with one commit of one record.
     func message(
         _ author: Certificate, in scope: Scope = Scope("prices@site/s1")!, bytes: Int = 10
     ) throws -> CommitsMessage {

@@ -10,7 +10,7 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-@Suite struct `An engine whose logs wait` {
+@Suite struct `An engine with commits that it cannot apply` {
     private let mesh: TestMesh
     private let own: Certificate
     private let peer: Certificate
@@ -23,7 +23,7 @@ import Testing
         third = mesh.identity("centre", site: "hq", central: true).certificate
     }
 
-    @Test func `parks what it cannot judge until the certificate comes, in order`() throws {
+    @Test func `parks them until their author's certificate arrives`() throws {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: false)
         let message = try mesh.message(third, bytes: SyncSpecification.creditKeptMax)
@@ -37,7 +37,7 @@ import Testing
         #expect(bench.give(.certificate(id, third)).ingested.count == 2)
     }
 
-    @Test func `asks for a log that waits once part of a message brings what it waits for`() throws
+    @Test func `resumes a paused log once a partly stored message supplies its dependency`() throws
     {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: false)
@@ -47,7 +47,7 @@ import Testing
         _ = bench.judge(id, first, waits)
         _ = bench.wait(3)
         #expect(bench.engine.waits.all[first.log] != nil)
-        // The other log goes on, and then waits itself.
+        // The second log advances, and then waits for a dependency of its own.
         var partly = IngestOutcome()
         partly.stored = 1
         partly.hasAdvanced = true
@@ -58,7 +58,7 @@ import Testing
         #expect(bench.wait(1).sent.contains { $0.message == .syncPlease })
     }
 
-    @Test func `asks for a log that waits for a policy once a lost policy was sent again`() throws {
+    @Test func `resumes a paused log once its missing policy is backfilled`() throws {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: false)
         var waits = IngestOutcome()
@@ -67,7 +67,7 @@ import Testing
         _ = bench.judge(id, log, waits)
         _ = bench.wait(3)
         #expect(bench.engine.waits.all[log.log] != nil)
-        // It stands in the middle of its log: the end of that log does not move.
+        // The policy fills a gap in its log, so that log's frontier does not advance.
         var fill = IngestOutcome()
         fill.stored = 1
         _ = bench.judge(id, try mesh.message(third, in: NamespacePolicy.scope), fill)
@@ -75,7 +75,7 @@ import Testing
         #expect(bench.wait(1).sent.contains { $0.message == .syncPlease })
     }
 
-    @Test func `asks for a log that waits as often, however often peers send of it`() throws {
+    @Test func `keeps a paused log's back-off however often peers push that log`() throws {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: false)
         var waits = IngestOutcome()
@@ -156,7 +156,7 @@ import Testing
         #expect(listed == [message.scope])
     }
 
-    @Test func `forgets what waited for a certificate too long, and gives the room back`() throws {
+    @Test func `drops them and returns the credit if the certificate does not arrive`() throws {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: false)
         let message = try mesh.message(third, bytes: SyncSpecification.creditKeptMax)
@@ -179,7 +179,7 @@ import Testing
         #expect(bench.engine.counters[refused: .authorUnknown] == 1)
     }
 
-    @Test func `tells the author what lost its place, also where he has sent what took it`()
+    @Test func `returns a fork's losing commit to its author, whoever sent the winner`()
         throws
     {
         var bench = Bench(own)
@@ -206,7 +206,7 @@ import Testing
         }
     }
 
-    @Test func `does not send an author again what lost its place once he has judged it`() throws {
+    @Test func `resends losing commits only after an interrupted transfer or an hour`() throws {
         var bench = Bench(own)
         func isRead(_ effects: [Effect]) -> Bool {
             effects.contains {
@@ -216,7 +216,7 @@ import Testing
         _ = bench.give(.keepsLosers(of: [peer.node]))
         let (first, atFirst) = bench.link(peer, dialled: false)
         #expect(isRead(atFirst))
-        // The line is cut before all are sent.
+        // The link is lost before all commits are sent.
         _ = bench.give(.linkDown(first, reason: .transport("closed")))
         let (second, atSecond) = bench.link(peer, dialled: false)
         #expect(isRead(atSecond))
@@ -234,7 +234,7 @@ import Testing
         #expect(isRead(later))
     }
 
-    @Test func `tells of no more commits that lost their place than a server keeps`() throws {
+    @Test func `forwards no more losing commits than a store keeps`() throws {
         var limits = EngineLimits()
         limits.losersTold = 3
         var bench = Bench(own, limits: limits)

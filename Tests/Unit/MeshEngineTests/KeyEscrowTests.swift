@@ -12,7 +12,7 @@ import Testing
 private let key: Bytes32 = TestMesh.bytes(5, 5)
 private let name = StorageSeal.name(of: key)
 
-@Suite struct `A server whose records are sealed` {
+@Suite struct `A server whose records are encrypted` {
     private let mesh: TestMesh
     private let own: Certificate
     private let near: Certificate
@@ -31,7 +31,7 @@ private let name = StorageSeal.name(of: key)
         effects.compactMap { if case .keeper(let at) = $0 { .some(at) } else { nil } }
     }
 
-    @Test func `has neighbours and the centre keep its key, and nobody else`() {
+    @Test func `escrows its key only with neighbours and the centre`() {
         var bench = Bench(own)
         _ = bench.give(.sealed(under: StorageSeal(key)))
         let kept = LinkMessage.deposited(name).encoded
@@ -44,16 +44,16 @@ private let name = StorageSeal.name(of: key)
         }
         let (id, effects) = bench.link(far, dialled: true)
         #expect(!effects.sent.map(\.message).contains(.deposit(key)))
-        // A lie about another key counts for nothing.
+        // A receipt for another key is ignored.
         _ = bench.give(.message(id, LinkMessage.deposited(TestMesh.bytes(1, 1)).encoded))
         #expect(bench.engine.keepers?.count == 2)
         #expect(bench.engine.counters[.depositUnasked] == 1)
-        // A keeper that has moved is noted anew.
+        // A holder's new address is saved.
         let (again, _) = bench.link(near, dialled: true, host: "g")
         #expect(keeper(bench.give(.message(again, kept))) == ["g:7374"])
     }
 
-    @Test func `offers it also over links that stood before it was known to be sealed`() {
+    @Test func `also sends its key over links that were already up`() {
         var bench = Bench(own)
         let (id, effects) = bench.link(near, dialled: true)
         #expect(!effects.sent.contains { if case .deposit = $0.message { true } else { false } })
@@ -64,7 +64,7 @@ private let name = StorageSeal.name(of: key)
     }
 }
 
-@Suite struct `A keeper of keys` {
+@Suite struct `A server that holds keys in escrow` {
     private let mesh: TestMesh
     private let own: Certificate
     private let near: Certificate
@@ -77,7 +77,7 @@ private let name = StorageSeal.name(of: key)
         far = mesh.identity("far", site: "s2").certificate
     }
 
-    /// A locked server asks on a link of its own, and the key is on disk.
+    /// Requests a key over a new link, has the store find `stored`, and returns the responses.
     private func ask(
         _ bench: inout Bench, _ card: Certificate, _ host: String, key kept: Bytes32? = key
     ) -> [LinkMessage] {
@@ -90,7 +90,7 @@ private let name = StorageSeal.name(of: key)
         return bench.give(.escrowedKeyFound(id, kept)).sent.map(\.message)
     }
 
-    @Test func `says that it keeps a key once that is on disk, and takes few over one link`() {
+    @Test func `confirms a key once it is stored, and limits the requests per link`() {
         var bench = Bench(own)
         let (id, _) = bench.link(far, dialled: false)
         let effects = bench.give(.message(id, LinkMessage.deposit(key).encoded))
@@ -107,14 +107,14 @@ private let name = StorageSeal.name(of: key)
         #expect(bench.engine.counters[.keyWantedOverLimit] == 9 - UInt64(KeyKeeping.perLinkMax))
     }
 
-    @Test func `that is no neighbour and not of the centre takes none`() {
+    @Test func `refuses another site's key unless it is central`() {
         var bench = Bench(mesh.identity("till").certificate)
         let (id, _) = bench.link(far, dialled: false)
         #expect(bench.give(.message(id, LinkMessage.deposit(key).encoded)).isEmpty)
         #expect(bench.engine.counters[.depositRefused] == 1)
     }
 
-    @Test func `hands a key to a neighbour in its own network at once, and not through a tunnel`() {
+    @Test func `releases a key at once to a neighbour on the LAN, but not through a tunnel`() {
         var bench = Bench(own)
         #expect(ask(&bench, near, "h") == [.key(key)])
         #expect(ask(&bench, near, "h", key: nil) == [.noKey(.notKept)])
@@ -125,7 +125,7 @@ private let name = StorageSeal.name(of: key)
     }
 
     @Test
-    func `hands one to another site once, to the host that an operator named, within its time`() {
+    func `releases a key to another site once per unlock, to that host, until the timeout`() {
         var bench = Bench(own)
         #expect(ask(&bench, far, "shop") == [.noKey(.operatorsWord)])
         #expect(ask(&bench, far, "thief") == [.noKey(.operatorsWord)])
@@ -141,7 +141,7 @@ private let name = StorageSeal.name(of: key)
         #expect(ask(&bench, far, "shop") == [.noKey(.operatorsWord)])
     }
 
-    @Test func `shows nobody as locked whose key it has not`() {
+    @Test func `does not list a server as locked if it lacks that server's key`() {
         var bench = Bench(own)
         #expect(ask(&bench, far, "shop", key: nil) == [.noKey(.notKept)])
         #expect(bench.engine.lockedServers(bench.now).isEmpty)
@@ -167,7 +167,7 @@ private let name = StorageSeal.name(of: key)
         KeySearch(want, own: card ?? own, root: mesh.root, addresses: ["a:1", "b:1"], now: now)
     }
 
-    @Test func `dials everybody that may keep it, again and again, and forgets who fell silent`() {
+    @Test func `redials all candidates, and evicts the least recently seen`() {
         var search = search(.key(name))
         search.hear(of: "c:1", now: now)
         #expect(search.tick(now) == [.dial("a:1"), .dial("b:1"), .dial("c:1")])
@@ -184,7 +184,7 @@ private let name = StorageSeal.name(of: key)
         #expect(!dials.contains(.dial("c:1")))
     }
 
-    @Test func `takes the key of its name and no other, from a keeper and nobody else`() {
+    @Test func `accepts only the key with the right hash, from an eligible peer`() {
         var search = search(.key(name))
         #expect(search.linkUp(LinkID(2), far, now: now) == [.close(LinkID(2))])
         #expect(search.linkUp(id, near, now: now) == [.send(id, .wantKey(name))])
@@ -198,7 +198,7 @@ private let name = StorageSeal.name(of: key)
         #expect(search.tick(now.advanced(by: .seconds(60))).isEmpty)
     }
 
-    @Test func `of a new server ends once somebody has the key on disk`() {
+    @Test func `by a new server ends once a peer has stored the key`() {
         var search = search(.keeper(of: key))
         #expect(search.linkUp(id, near, now: now) == [.send(id, .deposit(key))])
         #expect(search.receive(id, LinkMessage.deposited(TestMesh.bytes(1, 1)).encoded).isEmpty)
@@ -206,7 +206,7 @@ private let name = StorageSeal.name(of: key)
         #expect(search.receive(id, LinkMessage.deposited(name).encoded).first == .found(key))
     }
 
-    @Test func `goes on where a keeper refuses, or says nothing, and tells it once`() {
+    @Test func `continues after a refusal or timeout, and reports a refusal once`() {
         var search = search(.key(name))
         let refusal = LinkMessage.noKey(.operatorsWord)
         let end: [KeySearch.Effect] = [.send(id, .goodbye), .close(id)]
@@ -226,7 +226,7 @@ private let name = StorageSeal.name(of: key)
         return LinkMessage.revocation(document.encoded).encoded
     }
 
-    @Test func `believes no revoked peer, and says that the server itself was revoked`() {
+    @Test func `ignores revoked peers, and reports the server's own revocation`() {
         var search = search(.keeper(of: key))
         let thief = mesh.identity("thief").certificate
         _ = search.linkUp(LinkID(2), thief, now: now)
@@ -238,7 +238,7 @@ private let name = StorageSeal.name(of: key)
         #expect(search.receive(id, revocation(of: own)) == [.note(.revoked(reason: "stolen"))])
     }
 
-    @Test func `of a box that waits to be approved takes its approval first, from anybody`() {
+    @Test func `by an unapproved server first accepts its approval from any peer`() {
         let box = mesh.identity("box", needsApproval: true).certificate
         let approved = box.approved(by: mesh.enrol, in: mesh.root.meshID)
         let other = mesh.identity("box", needsApproval: true).certificate

@@ -9,7 +9,7 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-@Suite struct `Room for records` {
+@Suite struct `The flow-control window` {
     private let mesh: TestMesh
 
     init() throws { mesh = try TestMesh() }
@@ -24,7 +24,7 @@ import Testing
         return all
     }
 
-    @Test func `is one budget, whatever the number of links`() {
+    @Test func `is a share of one budget for all links`() {
         let limits = EngineLimits()
         for count in [1, 2, 31, 32, 33, 100, 1000, 2000, 2048] {
             let part = limits.part(ofLinks: count)
@@ -36,7 +36,7 @@ import Testing
         #expect(limits.part(ofLinks: 2048) == 64 << 10)
     }
 
-    @Test func `is told to all peers when their part changes, and to a newcomer alone otherwise`() {
+    @Test func `is advertised to all peers when it changes, and otherwise only to a new one`() {
         var limits = EngineLimits()
         (limits.bytesInFlight, limits.bytesInFlightAll) = (400_000, 1_000_000)
         var bench = Bench(mesh.identity("centre", central: true).certificate, limits: limits)
@@ -57,7 +57,7 @@ import Testing
         #expect(windows(effects) == [ids[0]: 400_000, ids[1]: 400_000])
     }
 
-    @Test func `is what the smaller of both ends has`() throws {
+    @Test func `is the smaller of the two ends' windows`() throws {
         let own = mesh.identity("centre", central: true).certificate
         var bench = Bench(own)
         let (id, _) = bench.link(crowd(1)[0], dialled: false)
@@ -113,7 +113,7 @@ import Testing
     }
 
     @Test(arguments: [UInt8(1), 3])
-    func `pauses descents with a peer that cannot purge`(wireVersion: UInt8) throws {
+    func `pauses Merkle tree descents with a peer that cannot purge`(wireVersion: UInt8) throws {
         var bench = Bench(mesh.identity("centre", site: "hq", central: true).certificate)
         let peer = mesh.identity("a", site: "s1").certificate
         let (id, _) = bench.link(peer, dialled: false, wireVersion: wireVersion)

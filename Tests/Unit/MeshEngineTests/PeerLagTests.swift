@@ -10,7 +10,7 @@ import Testing
 
 @testable import MeshEngine
 
-@Suite struct `What an absent server lacks` {
+@Suite struct `The replication lag of a peer` {
     private let mesh: TestMesh
     private let own: Certificate
     private let peer: Certificate
@@ -21,7 +21,7 @@ import Testing
         peer = mesh.identity("b", site: "s1").certificate
     }
 
-    /// Links, is told that the peer lacks so many, and parts again.
+    /// Returns an engine whose peer disconnected after a round found it `count` records behind.
     private func parted(lacking count: UInt64) throws -> Bench {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: false)
@@ -34,7 +34,7 @@ import Testing
         bench.engine.allExchanges[peer.node]?.behind
     }
 
-    @Test func `grows with every commit that it may hold, from when its link ended`() throws {
+    @Test func `grows with every commit that it may read while it is disconnected`() throws {
         var bench = try parted(lacking: 3)
         #expect(behind(bench) == 3)
         let mine = try mesh.message(own)
@@ -45,7 +45,7 @@ import Testing
         #expect(behind(bench) == 5)
     }
 
-    @Test func `is not forgotten by a link that ends before both were compared`() throws {
+    @Test func `survives a link that ends before an anti-entropy round`() throws {
         var bench = try parted(lacking: 0)
         let mine = try mesh.message(own)
         _ = bench.give(.committed([mine]))
@@ -54,7 +54,7 @@ import Testing
         #expect(behind(bench) == 1)
         let (again, _) = bench.link(peer, dialled: true)
         _ = bench.give(.committed([mine]))
-        #expect(behind(bench) == 1, "it is sent what is new while it is linked")
+        #expect(behind(bench) == 1, "new commits are pushed to a linked peer")
         _ = bench.give(.linkDown(again, reason: .transport("closed")))
         let (next, _) = bench.link(peer, dialled: false)
         bench.finish(try bench.beginRound(on: next), on: next, peerLacks: 0)
@@ -112,7 +112,7 @@ import Testing
         #expect(rate.recordsPerSecond(now: time(100)) == nil)
     }
 
-    @Test func `is unknown where nothing was ever compared`() throws {
+    @Test func `is unknown before the first anti-entropy round`() throws {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: true)
         _ = bench.give(.linkDown(id, reason: .transport("closed")))

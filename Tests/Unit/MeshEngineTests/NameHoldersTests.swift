@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+@testable import MeshEngine
+import MeshMembership
+import MeshStore
+import MeshTesting
+import MeshTrust
+import Testing
+
+@Suite struct `A server name` {
+    @Test func `belongs to the newest ticket, in any order of claims`() throws {
+        let mesh = try TestMesh()
+        let old = mesh.identity("till").certificate
+        let new = mesh.identity("till").certificate
+        try #require(old.node != new.node)
+        let isOldEarlier =
+            old.ticket.serial == new.ticket.serial
+            ? old.node < new.node
+            : old.ticket.serial.lexicographicallyPrecedes(new.ticket.serial)
+        let (first, last) = isOldEarlier ? (old, new) : (new, old)
+        var holders = NameHolders()
+        #expect(holders.claim(first) == .init())
+        #expect(holders.claim(last) == .init(loser: first.node))
+        #expect(holders.claim(first) == .init(loser: first.node))
+        #expect(holders.successor(of: first) == last.node)
+        #expect(holders.successor(of: last) == nil)
+    }
+
+    @Test func `returns to the previous holder when it is released`() throws {
+        let mesh = try TestMesh()
+        let boxes = (0..<3).map { _ in mesh.identity("till").certificate }
+            .sorted { $0.ticket.serial.lexicographicallyPrecedes($1.ticket.serial) }
+        let (first, second, last) = (boxes[0], boxes[1], boxes[2])
+        var holders = NameHolders()
+        for box in boxes { _ = holders.claim(box) }
+        #expect(holders.release(last.node) == second.node)
+        #expect(holders.release(last.node) == nil)
+        #expect(holders.claim(second, isCancelled: true) == .init(heir: first.node))
+        #expect(holders.claim(first) == .init())
+        #expect(holders.successor(of: first) == nil)
+        #expect(holders.name(of: second.node) == nil)
+        #expect(holders.hasName(first.node) && !holders.hasName(second.node))
+    }
+
+    @Test func `is free for another server once its holder is renamed`() throws {
+        let mesh = try TestMesh()
+        let key = TestMesh.key(7, 7)
+        let old = mesh.identity("till-1", key: key).certificate
+        let renamed = mesh.identity("till-2", key: key).certificate
+        let other = mesh.identity("till-1").certificate
+        for order in [[old, renamed, other], [renamed, old, other], [old, renamed, other, old]] {
+            var holders = NameHolders()
+            #expect(order.allSatisfy { holders.claim($0) == .init() })
+            #expect(holders.successor(of: renamed) == nil)
+            #expect(holders.successor(of: other) == nil)
+        }
+    }
+}
