@@ -6,7 +6,7 @@ internal import MeshStore
 
 /// What a client may be told about a write that this server's store has refused.
 ///
-/// `Documentation/Applications/Retries.md` states the guarantee.
+/// `Documentation/Applications/Selling.md` states the guarantee.
 enum RefusalDecision {
     case respond(StoreError)
     /// The refusal is final once every server of the site has stored this fence.

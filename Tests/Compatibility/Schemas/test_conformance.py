@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A real server gives the same verdicts as other implementations of JSON Schema. Schemas.md quotes these counts."""
+"""A real server gives the same verdicts as other implementations of JSON Schema. README.md quotes these counts."""
 
 import json
 import subprocess

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A naive evaluator of the rules in Queries.md. It shares no code with the server."""
+"""A naive evaluator of the rules in both Queries.md pages. It shares no code with the server."""
 
 import json
 import operator

@@ -7,6 +7,58 @@ from harness import TOP
 
 PAGE = (TOP / "Sources/Documentation/Reference/HTTP.md").read_text()
 
+CLIENT = '''
+import json, time, uuid
+import requests
+
+class Site:
+    def __init__(self, url, token):
+        self.urls, self.session = [url], requests.Session()
+        self.session.headers["Authorization"] = f"Bearer {token}"
+        self.urls += [url for server in self.ask("GET", "/v1/servers").json()["servers"]
+                      for url in server["urls"] if url not in self.urls]
+
+    def ask(self, method, path, headers=None, **more):
+        """Try each server in turn with one idempotency key, so that a write counts once."""
+        headers = dict(headers or {})
+        if method != "GET":
+            headers.setdefault("Idempotency-Key", str(uuid.uuid4()))
+        cause = None
+        for _ in range(20):
+            try:
+                answer = self.session.request(method, self.urls[0] + path, headers=headers, timeout=3, **more)
+                if answer.status_code < 500:
+                    answer.raise_for_status()
+                    return answer
+            except (requests.ConnectionError, requests.Timeout) as error:
+                cause = error    # Such as a certificate that is not trusted.
+            self.urls = self.urls[1:] + self.urls[:1]
+            time.sleep(0.2)
+        raise TimeoutError("no server answers") from cause
+
+    def changes(self, namespace, since="now"):
+        """Yield every change. After a failure, resume at the next server from the last checkpoint."""
+        refused = 0
+        while True:
+            try:
+                with self.session.get(self.urls[0] + "/v1/changes", params={"namespace": namespace, "since": since},
+                                      headers={"Accept": "application/x-ndjson"}, stream=True,
+                                      timeout=(3, 40)) as answer:
+                    answer.raise_for_status()
+                    for line in filter(None, answer.iter_lines(chunk_size=None)):
+                        said, refused = json.loads(line), 0
+                        since = said.get("checkpoint", since)
+                        if "key" in said:
+                            yield said
+            except requests.RequestException as error:
+                # The next server may still be catching up. If it keeps refusing, the caller must list again.
+                refused += error.response is not None
+                if refused > 50:
+                    raise
+            self.urls = self.urls[1:] + self.urls[:1]
+            time.sleep(0.2)
+'''
+
 USE_OF_THE_CLIENT = """
 import sys, threading
 site, seen = Site(sys.argv[1], "none"), []
@@ -56,9 +108,9 @@ def test_every_command_gives_the_documented_result(sandbox, mesh):
         assert output.splitlines()[-1] == status and text in output, command
 
 
-def test_the_python_client_fails_over_and_follows_changes(server, closed_address):
+def test_a_plain_http_client_fails_over_and_follows_changes(server, closed_address):
     server.namespace("orders", "log")
-    program = PAGE.split("```python\n")[-1].split("```")[0] + USE_OF_THE_CLIENT
+    program = CLIENT + USE_OF_THE_CLIENT
     result = server.sandbox.run("/usr/bin/python3", "-c", program, server.url, f"http://{closed_address}")
     assert result.stdout == "['0', '1', '2'] {'soup': 2}\n"
 

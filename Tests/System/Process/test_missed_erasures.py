@@ -9,7 +9,7 @@ from pathlib import Path
 
 from harness import Mesh, Sandbox, eventually
 
-MANUAL = Path(__file__).resolve().parents[3] / "Sources/Documentation/Applications/ChangeFeed.md"
+MANUAL = Path(__file__).resolve().parents[3] / "Sources/Core/MeshReplication/MeshReplication.docc/FeedProgress.md"
 
 
 class MissedErasures(unittest.TestCase):

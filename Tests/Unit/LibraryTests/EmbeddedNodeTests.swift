@@ -97,13 +97,11 @@ private func failure(_ call: () async throws -> Void) async throws -> String? {
             return try String(contentsOfFile: file, encoding: .utf8).filter { !$0.isWhitespace }
         }
         let source = try compact("/ManualExamples.swift")
-        for page in ["Embedding", "Swift"] {
-            let text = try compact("/../../../Sources/Documentation/Applications/\(page).md")
-            let examples = text.components(separatedBy: "```swift").dropFirst()
-            #expect(!examples.isEmpty)
-            for example in examples.map({ $0.components(separatedBy: "```")[0] }) {
-                #expect(source.contains(example), "\(page).md")
-            }
+        let text = try compact("/../../../Sources/Documentation/Applications/Swift.md")
+        let examples = text.components(separatedBy: "```swift").dropFirst()
+        #expect(!examples.isEmpty)
+        for example in examples.map({ $0.components(separatedBy: "```")[0] }) {
+            #expect(source.contains(example))
         }
     }
 

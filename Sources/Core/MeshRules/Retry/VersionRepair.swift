@@ -44,7 +44,7 @@ struct TracedVersion {
 ///
 /// A duplicate attempt can overwrite, or conflict with, a value that the client wrote later. The
 /// author of that value then *reasserts* it: it writes the value again with a version vector that
-/// covers the duplicate. See the design in `Documentation/Applications/Retries.md`.
+/// covers the duplicate. See the design in `Documentation/Internals/Retries.md`.
 struct VersionRepair {
     /// How long after a delayed attempt the value that it overwrote is restored.
     static let restoreMilliseconds: UInt64 = 600_000

@@ -241,7 +241,7 @@ package struct RecordWriter: Sendable {
                 """
                 '\(namespace)' is shared between sites, so this write would not stay at \(site); \
                 omit the site to write for all of them, or see "Per-site prices" in the manual \
-                (PerSitePrices.md)
+                (Modelling.md)
                 """)
         }
         return WriteRequest.Part(scope: scope, writes: [])

@@ -13,7 +13,7 @@ from .checker import Outcome, Sale
 
 
 def load_recipe() -> dict[str, Any]:
-    page = (TOP / "Sources/Documentation/Applications/Recipes.md").read_text()
+    page = (TOP / "Sources/Documentation/Applications/Selling.md").read_text()
     [code] = re.findall(r"<!-- file: seats.py -->\n```python\n(.*?)```", page, re.DOTALL)
     names: dict[str, Any] = {}
     exec(code, names)
