@@ -4,7 +4,7 @@
 import json
 import re
 import textwrap
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
@@ -114,23 +114,37 @@ def _command_section(name: str, command: Help, shared: set[tuple[str, str]]) -> 
         yield f"Usage: `{name} {' '.join(words)}`"
     if rows := [row for row in map(_row, arguments) if row not in shared]:
         yield _table(["Argument", "Description"], rows)
-    if names := [f"`--{_long_names(argument)[0]}`" for argument in arguments if _row(argument) in shared]:
-        yield f"[Shared options](#shared-options): {', '.join(names)}."
+
+
+def _shared_options(users: dict[tuple[str, str], list[str]], names: list[str]) -> Iterator[str]:
+    """Group the options that the same commands take. Each group lists those commands, or the others if fewer."""
+    groups = defaultdict(list)
+    for row in sorted(users):
+        groups[tuple(users[row])].append(row)
+    for takers, rows in sorted(groups.items(), key=lambda group: -len(group[0])):
+        others = tuple(name for name in names if name not in takers)
+        lead, listed = ("For every command except", others) if 0 < len(others) < len(takers) else ("For", takers)
+        yield f"{lead} " + ", ".join(f"`{name.removeprefix('meshctl ')}`" for name in listed) + ":"
+        yield _table(["Option", "Description"], rows)
 
 
 def meshctl(sandbox: Sandbox) -> str:
     root = _help(sandbox, "meshctl")
     commands = sorted(_commands(root, "meshctl"), key=lambda pair: pair[0])
-    uses = Counter(_row(one) for _, command in commands for one in _arguments(command) if _long_names(one))
-    shared = {row for row, count in uses.items() if count >= _SHARED}
+    users = defaultdict(list)
+    for name, command in commands:
+        for argument in filter(_long_names, _arguments(command)):
+            users[_row(argument)].append(name)
+    shared = {row: takers for row, takers in users.items() if len(takers) >= _SHARED}
+    runnable = [name for name, command in commands if not command.get("subcommands")]
     index = [
         (f"[`{name.split()[1]}`](#{markdown.slug(name)})", _plain(command.get("abstract", "")))
         for name, command in commands
         if name.count(" ") == 1
     ]
     parts = ["## Commands", _table(["Command", "Purpose"], index)]
-    parts += ["## Shared options", _table(["Option", "Description"], sorted(shared))]
-    parts += (part for name, command in commands for part in _command_section(name, command, shared))
+    parts += ["## Shared options", *_shared_options(shared, runnable)]
+    parts += (part for name, command in commands for part in _command_section(name, command, set(shared)))
     return "\n\n".join(filter(None, parts))
 
 
