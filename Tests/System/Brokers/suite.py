@@ -19,7 +19,7 @@ from harness.brokers import Bridge, Certificates
 
 KILL_ROUNDS = 10 if is_release_check() else 1
 CONFINED = [TOP / "tools/packaging/tests/confine.py", TOP / "tools/packaging/bridge/meshbridge.service"]
-TARGET_PAGES = TOP / "Sources/Documentation/Applications/Targets"
+MANUAL = TOP / "Sources/Documentation/Connectors"
 # Syntax of SQL, NATS, MQTT, AMQP and HTTP, and two spellings of one letter.
 HOSTILE_KEYS = ["k/'); DROP TABLE x; --", "k/a.*.>", "k/+/#", "k/a b\r\nPUB x 0", 'k/"\\{key}', "k/\u00e9", "k/e\u0301"]
 DELETED = "deleted"
@@ -303,9 +303,9 @@ class SinkSuite(Fixture):
             self.assertLess(time.time() - self.status(connector)["updated_ms"] / 1000, 60)
 
     def test_example_of_the_manual(self):
-        target = type(self).__module__.rpartition(".test_")[2]
-        page = min(p for p in TARGET_PAGES.iterdir() if p.name.lower().startswith(target.rstrip("0123456789")))
-        example = re.search(r"```yaml\n(.*?)```", page.read_text(), re.DOTALL)[1]
+        target = type(self).__module__.rpartition(".test_")[2].rstrip("0123456789")
+        page = (MANUAL / ("PostgreSQL.md" if target == "postgres" else "Brokers.md")).read_text()
+        example = next(text for text in re.findall(r"```yaml\n(.*?)```", page, re.DOTALL) if f"type: {target}" in text)
         connectors = yaml.safe_load(re.sub(r"localhost:\d+", f"localhost:{self.prepare_example()}", example))
         self.put(self.namespace("orders", "log", "site"), "1", {"cents": 450})
         self.namespace("prices", "register")

@@ -595,7 +595,7 @@ class PostgresSourceTests(suite.Fixture, unittest.TestCase):
         self.assert_streamed()
 
     def test_the_example_of_the_manual(self):
-        page = (suite.TARGET_PAGES / "PostgreSQLSource.md").read_text()
+        page = (suite.MANUAL / "PostgreSQL.md").read_text().partition("## Mirror a table")[2]
         sql, example, record = (re.search(rf"```{kind}\n(.*?)```", page, re.S)[1] for kind in ("sql", "yaml", "json"))
         self.sql(f"SET search_path = public; {sql}")
         self.namespace("prices", "register")

@@ -10,7 +10,7 @@ from harness.pgcluster import Centre, url_of
 from .suite import StoreTest, put
 
 MISSING = "store is missing or incomplete"
-MANUAL = (TOP / "Sources/Documentation/Operations/PostgreSQL.md").read_text()
+MANUAL = (TOP / "Sources/Documentation/Deploy/PostgreSQL.md").read_text()
 DUMP, DROP, CREATE, RESTORE = map(shlex.split, re.findall(r"^    ((?:pg_|dropdb|createdb).*)", MANUAL, re.M))
 
 

@@ -1,5 +1,5 @@
 # An example for /etc/meshbridge/bridge.yaml. File names are relative to that directory.
-# The manual's page Connectors.md lists every setting.
+# The manual's page Reference/Bridge.md lists every setting.
 name: centre
 mesh:
   url: [http://127.0.0.1:7373]
