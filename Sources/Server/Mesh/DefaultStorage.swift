@@ -6,11 +6,11 @@ public import Logging
 
 // The only file of this target that names a database; `tools/lint/run` enforces it.
 extension MeshNode {
-    /// Opens the data directory of a joined node in SQLite; nothing is on the network yet.
+    /// Opens a joined node whose records are in SQLite. It uses no network until `run` is called.
     ///
-    /// - Parameter key: of sealed records, from `Unlocking`.
-    /// - Throws: why the directory cannot be used: not joined, in use, a newer schema, another
-    ///   node's, sealed.
+    /// - Parameter key: the key from `Unlocking`, if the records are encrypted.
+    /// - Throws: if the data directory has not joined a mesh, is in use, has a newer schema,
+    ///   belongs to another node, or is encrypted and `key` does not match.
     public convenience init(
         _ configuration: MeshConfiguration, key: UnlockedKey? = nil, logger: Logger
     ) throws {

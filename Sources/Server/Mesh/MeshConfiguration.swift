@@ -3,15 +3,14 @@
 public import MeshCore
 package import MeshIdentity
 
-/// How a node runs; who it is lies in its data directory.
+/// The settings of a node. Its identity and keys are in its data directory.
 public struct MeshConfiguration: Sendable {
     /// The data directory of a joined node.
     public var dataDirectory: String
-    /// Where a service manager keeps this server's secrets (systemd's credentials); nil if it keeps
-    /// none, and they are in the data directory.
+    /// The directory of systemd's credentials; nil if the secrets are in the data directory.
     public var credentials: String?
-    /// A folder in memory that a service manager keeps for this server from one process to the next
-    /// (systemd's runtime directory); nil if it keeps none.
+    /// An in-memory directory that survives a restart of the process, such as systemd's runtime
+    /// directory; nil if there is none.
     public var runtimeDirectory: String?
     /// The path of the device through which a hypervisor reports restored snapshots.
     package var vmClockDevice: String?
@@ -29,44 +28,42 @@ public struct MeshConfiguration: Sendable {
     package var keepAlive = Duration.seconds(90)
     /// Addresses to dial besides those of the ticket, `host:port`.
     public var seeds: [String] = []
-    /// Whether beacons are sent and heard.
+    /// Whether this node finds peers on the LAN by multicast announcements, called beacons.
     public var discovery = true
-    /// Interfaces for beacons by name; nil for all that are up.
+    /// The names of the interfaces for beacons; nil for all that are up.
     public var interfaces: [String]?
-    /// Where an address that a peer tells may be, besides the networks of this host's interfaces,
-    /// for this server to dial it.
+    /// The networks, besides this host's own, in which addresses advertised by peers are dialled.
     public var networks = IPNetwork.ofOwnNetworks
-    /// The IPv4 group of beacons.
+    /// The IPv4 multicast group of beacons.
     public var beaconGroup = "239.255.73.74"
-    /// The IPv6 group of beacons.
+    /// The IPv6 multicast group of beacons.
     public var beaconGroup6 = "ff15::7374"
     /// The UDP port of beacons.
     public var beaconPort = 7375
     /// How many routers a beacon may cross, plus one.
     public var beaconTTL = 1
-    /// How much this server wants to be its site's gateway, 0 to 255; more is more.
+    /// The priority in the site's gateway election, from 0 to 255. The highest wins.
     public var gatewayPriority = 0
-    /// The address that the servers of the site share, as `10.1.2.50`; nil for none.
+    /// A floating IP address that the site's servers share, such as `10.1.2.50`; nil for none.
     public var siteAddress: String?
-    /// How content is kept and moved.
+    /// How published files are stored and downloaded.
     public var content: ContentSettings
-    /// Whether a data directory on a file system that forgets is accepted.
+    /// Whether the data directory may be on a volatile file system, such as tmpfs.
     public var allowVolatile = false
     /// The seconds after which a backup is overdue; 0 for never, and nil for the default.
     package var backupMaxAge: UInt64?
     /// The chunks of a replaced or deleted file are kept for this long.
     package var fileGrace: Duration = .seconds(600)
 
-    /// The defaults for a data directory.
+    /// Creates the default settings for a data directory.
     public init(dataDirectory: String) {
         self.dataDirectory = dataDirectory
         content = ContentSettings(directory: dataDirectory + "/content")
     }
 
-    /// Whether the data directory is of no server: none has joined there, or it has left.
+    /// Whether the data directory has never joined a mesh, or its server has left the mesh.
     public var isOfNoMesh: Bool { !directory.isJoined || directory.hasLeft }
 
-    /// The node's files.
     package var directory: DataDirectory { DataDirectory(dataDirectory, credentials: credentials) }
 }
 

@@ -10,7 +10,12 @@ package import Logging
 
 /// A server of the mesh, with real sockets, disk and clock.
 ///
-/// Its services work once it is created. It replicates while `run` is running.
+/// Its services read and write the local store, and work as soon as the node is created. While
+/// `run` is running, the node also replicates: one event loop feeds messages, timer ticks and the
+/// store's results to the protocol engine, a deterministic state machine, and performs its effects.
+/// Work that can block on the disk runs on other threads.
+///
+/// A node locks its data directory and runs only once. New keys or settings need a new node.
 public final class MeshNode: Sendable {
     /// Reads and writes records.
     public let records: RecordService
@@ -79,16 +84,16 @@ public final class MeshNode: Sendable {
         try await NodeRunner(parts).run(ready: ready)
     }
 
-    /// The key of this node's encrypted records, for the process that comes next.
+    /// The key of this node's encrypted records, to pass on at a restart; nil without encryption.
     public var key: UnlockedKey? { parts.store.seal.map { UnlockedKey($0.key) } }
 
-    /// Ends the node soon, so that it can be restarted with new settings.
+    /// Makes `run` return soon with `needsRestart` set, so that new settings can be applied.
     public func beginAnew() {
         parts.lifecycle.requestRestart()
         parts.logger.log(.settingsRead, "Reloaded the settings; restarting")
     }
 
-    /// Whether the node ends, or has ended, because the mesh's keys or its settings have changed.
+    /// Whether the node is stopping, or has stopped, in order to restart, as after a key change.
     ///
     /// Its owner should then create a new node from the same directory.
     public var wantsToBeginAnew: Bool { parts.lifecycle.wantsRestart }

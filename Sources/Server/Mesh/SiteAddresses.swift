@@ -19,7 +19,6 @@ struct SiteAddresses {
         Scope(namespace: ContentSpecification.statusNamespace, audience: .site(store.site))
     }
 
-    /// The addresses that each server advertises.
     func all() throws -> [NodeID: AppAddresses] {
         try store.cached(from: statusScope) {
             var all: [NodeID: AppAddresses] = [:]
@@ -63,7 +62,6 @@ struct SiteAddresses {
         _ = try await store.write(WriteRequest(scope: statusScope, writes: [write]))
     }
 
-    /// Withdraws the claim to a shared address.
     func release(_ address: String) async throws {
         let write = Write(.delete, try AppAddresses.key(ofShared: address))
         _ = try await store.write(WriteRequest(scope: statusScope, writes: [write]))

@@ -16,7 +16,7 @@ final class ActivityLog: Sendable {
 
     private let history = Mutex(CircularBuffer<HistoryView.Sample>())
     private let notices = Mutex(CircularBuffer<EventsView.Event>())
-    /// Separate, so that a flapping link cannot evict the record of who changed what.
+    /// Operator actions have their own buffer, so that a flapping link cannot evict them.
     private let changes = Mutex(CircularBuffer<EventsView.Event>())
 
     static var nowMilliseconds: UInt64 { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) }

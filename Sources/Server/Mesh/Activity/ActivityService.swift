@@ -39,7 +39,6 @@ package struct ActivityService: Sendable {
             metadata: ["by": "\(access.owner)", "from": "\(address ?? "-")"])
     }
 
-    /// Adds the current values to the history.
     func sample() async {
         let (snapshot, counts, disk) = (
             await engine.snapshot(), store.statistics.counts, ServerReport.Disk(at: directory)

@@ -5,7 +5,8 @@ internal import MeshHealth
 internal import MeshStore
 internal import MeshTrust
 
-/// The time of the last backup. It is kept in the store's notes, which a standby takes over.
+/// Records the time of the last backup. It is stored in the store's notes (its unreplicated
+/// metadata), so a standby process inherits it.
 ///
 /// Every method blocks on the disk.
 struct BackupLog: Sendable {
@@ -16,7 +17,7 @@ struct BackupLog: Sendable {
     }
 
     let store: Store
-    /// `MeshConfiguration.backupMaxAge`.
+    /// The seconds after which a backup is overdue; see `MeshConfiguration.backupMaxAge`.
     let limit: UInt64?
 
     private var now: UInt64 { store.milliseconds / 1000 }

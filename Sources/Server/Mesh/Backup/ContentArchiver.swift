@@ -17,7 +17,7 @@ struct ContentArchiver {
     }
 
     let archive: PacedArchive
-    /// The first path of each file that has several.
+    /// The first archived path of each file that has several hard links.
     private var linked: [Inode: String] = [:]
 
     init(archive: PacedArchive) { self.archive = archive }
@@ -33,7 +33,7 @@ struct ContentArchiver {
         }
     }
 
-    /// Channels and the files of a release may have any name.
+    /// Only the top levels are checked, because channels and published files may have any name.
     private static func isTemporary(_ name: String, in path: String) -> Bool {
         let depth = path.utf8.count { $0 == UInt8(ascii: "/") }
         if depth == 0 { return name == "lost+found" }

@@ -18,7 +18,7 @@ package struct ChangeFilter: Sendable {
     let access: Access
     /// Selects the scopes of groups that this node's site was removed from.
     var isWithdrawn: @Sendable (Scope) -> Bool = { _ in false }
-    /// This partition's part of a feed of all partitions.
+    /// The sites that this shard of the centre contributes to a feed that spans all shards.
     var share: SiteRange?
 
     package init(

@@ -7,7 +7,6 @@ internal import Synchronization
 
 /// Wakes the consumers of the change feed that a transaction concerns.
 package final class ChangeHub: Sendable {
-    /// The most consumers at one time.
     package static let waitersMax = 4096
     /// The interval at which a consumer is woken even if nothing changes.
     package static let beatSeconds = 15
@@ -34,7 +33,7 @@ package final class ChangeHub: Sendable {
 
     func notify(_ news: FeedNews) {
         let woken: [AsyncStream<Void>.Continuation] = state.withLock { state in
-            // Nothing is known of what lies in a gap between two reports.
+            // If this notification does not continue the last one, anything may have changed.
             let concerned: Set<Int>? =
                 news.after == state.end ? state.interests.concerned(by: news.touched) : nil
             let start: FeedPosition = min(news.after, state.end)
@@ -112,7 +111,7 @@ package final class ChangeHub: Sendable {
     }
 }
 
-/// One consumer's place in the hub, which it keeps until it releases `wakes`.
+/// One consumer's registration with the hub, which lasts until it releases `wakeups`.
 package struct ChangeSubscription: Sendable {
     /// Yields after changes, which are coalesced, and at each heartbeat, until the node stops.
     package let wakes: AsyncStream<Void>

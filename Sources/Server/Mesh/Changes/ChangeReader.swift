@@ -11,7 +11,7 @@ package struct ChangeReader: Sendable {
     package var connection: FeedConnection
     let bookmarks: FeedBookmarks
     let filter: ChangeFilter
-    /// The store's count of corrupt reads when this run of changes began.
+    /// The store's count of corrupt reads when the first page after catching up was read.
     var corruptReads: Int?
     /// Whether a checkpoint follows when the feed has caught up. Every record sets this.
     package var owesCheckpoint: Bool = true

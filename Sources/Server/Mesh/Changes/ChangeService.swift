@@ -42,7 +42,7 @@ public struct ChangeService: Sendable {
                 return StoreError.unknownNamespace(name).description
             }
         }
-        // One partition's share of a feed may contain none of the sites.
+        // One shard's part of a feed may contain none of the sites.
         return try ScopeResolver(store: store).resolve(
             namespaces: filter.namespaces, sites: filter.share == nil ? filter.sites.sorted() : [])
     }

@@ -7,15 +7,16 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Where a client of the feed stands: `EPOCH-POSITION` for the server that said it. Where a
-/// checkpoint follows after another `-`, the other servers of the site go on from there too.
+/// A client's position in the change feed, written as `EPOCH-POSITION[-CHECKPOINT]`.
+///
+/// The epoch identifies the database that issued the cursor, and the position is valid only there.
+/// The checkpoint lets the site's other servers resume the feed too.
 package struct FeedCursor: Sendable {
     let epoch: [UInt8]
     let bookmark: Bookmark
 
     init(epoch: [UInt8], _ bookmark: Bookmark) { (self.epoch, self.bookmark) = (epoch, bookmark) }
 
-    /// - Throws: for what no server has ever said.
     init(_ text: String) throws {
         let parts = text.split(separator: "-", maxSplits: 2, omittingEmptySubsequences: false)
         guard parts.count >= 2, let epoch = Hex.decode(parts[0]),
@@ -40,7 +41,7 @@ package struct FeedCursor: Sendable {
     }
 }
 
-/// Bytes as text that needs no escapes in a URL (RFC 4648, §5), without padding.
+/// URL-safe Base64 (RFC 4648, §5), without padding.
 private enum Base64URL {
     static func encode(_ bytes: [UInt8]) -> String {
         Data(bytes).base64EncodedString().replacing("+", with: "-").replacing("/", with: "_")

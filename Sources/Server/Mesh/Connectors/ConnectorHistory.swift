@@ -3,14 +3,14 @@
 internal import MeshAPI
 internal import MeshHealth
 
-/// Times the status records of one scope on this server's monotonic clock, so that no wall clock
-/// can make a connector look silent or alive.
+/// Derives the health of bridge connectors from their status records in one scope. Changes are
+/// timed on this server's monotonic clock, so a wrong wall clock cannot affect the result.
 struct ConnectorHistory: Sendable {
     private struct Entry {
         let record: ConnectorRecord
         let changedAt: Duration
         let retryingSince: Duration?
-        /// A second process may have left its record long ago, so that counts once it changes.
+        /// False for a duplicate process's record until it changes, because it may be long stale.
         let counts: Bool
     }
 

@@ -7,7 +7,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// The status record of a connector.
+/// The status record that `meshbridge` writes for one of its connectors to an external system.
 ///
 /// A bridge may use any per-site register namespace. Outside the default one, a record counts only
 /// if its value repeats the names in its key.
@@ -21,9 +21,9 @@ struct ConnectorRecord: Sendable {
         let namespaces: [String]
     }
 
-    /// A further record of a scope counts as unreadable, and ends the list.
+    /// The most records per scope. The next one is reported as unreadable and ends the list.
     private static let countMax: Int = 256
-    /// A namespace whose first records are this many others belongs to an application.
+    /// A namespace is skipped if this many of its first records are not connector statuses.
     private static let foreignMax: Int = 4
 
     let bridge: String

@@ -6,7 +6,7 @@ internal import MeshHealth
 internal import MeshStore
 internal import MeshTrust
 
-/// Keeps the facts about connectors recent, at a bounded cost for each step.
+/// Rereads the status records of bridge connectors for health checks, at a bounded cost per step.
 ///
 /// A step reads this server's own site, and then takes the other sites in turn.
 struct ConnectorScan: Sendable {
@@ -14,7 +14,7 @@ struct ConnectorScan: Sendable {
     private static let knownBudget = Duration.milliseconds(40)
     /// It searches the other namespaces for this long.
     private static let searchBudget = Duration.milliseconds(2)
-    /// Every health request takes a step, so other sites get at most one part in this of the time.
+    /// Every health request takes a step, so scans of other sites are limited to 1/20 of the time.
     private static let restFactor: Int = 20
 
     private var histories: [Scope: ConnectorHistory] = [:]
@@ -22,7 +22,7 @@ struct ConnectorScan: Sendable {
     private var unsearched: [Scope] = []
     private var restsUntil = Duration.zero
 
-    /// The connectors by site. Those of a partitioned centre count for this partition.
+    /// The connectors by site. Those of a sharded centre are listed under this server's shard.
     func facts(at store: Store) -> [String: [ConnectorFacts]] {
         var facts: [String: [ConnectorFacts]] = [:]
         for (scope, history) in histories.sorted(by: { $0.key.namespace < $1.key.namespace }) {

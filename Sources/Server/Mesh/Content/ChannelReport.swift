@@ -4,9 +4,8 @@ package import MeshContent
 package import MeshCore
 package import MeshTrust
 
-/// What a server knows about one channel.
+/// What a server knows about one channel, which is a named series of releases of published files.
 package struct ChannelReport: Sendable {
-    /// A release, and how far its rollout is.
     package struct Entry: Sendable {
         package let release: Release
         /// When it was published, in milliseconds since 1970.
@@ -24,7 +23,6 @@ package struct ChannelReport: Sendable {
     }
 
     package let channel: String
-    /// This server's status.
     package let own: ChannelProgress
     /// Oldest first.
     package let releases: [Entry]
@@ -65,14 +63,12 @@ package struct ChannelReport: Sendable {
 
 /// Every channel, with what is needed to present it to an operator.
 package struct ContentOverview: Sendable {
-    /// A member of the mesh.
     package struct Server: Sendable {
         package let name: String
         package let member: RolloutMember
     }
 
     package let channels: [ChannelReport]
-    /// The server that answers.
     package let own: Server
     /// Every server whose certificate is known here.
     package let servers: [NodeID: Server]

@@ -124,7 +124,7 @@ struct ContentRecordReader {
             statusTimes[node] = record.stamp.milliseconds
             return .status(node, lines)
         case ContentSpecification.freshNamespace:
-            // Whole stamps are compared: after a clock ran ahead, many share their milliseconds.
+            // The logical part matters: after a clock ran ahead, many share their milliseconds.
             if let heartbeat, heartbeat.stamp >= record.stamp { return nil }
             heartbeat = (record.stamp, now)
             return nil
@@ -135,15 +135,15 @@ struct ContentRecordReader {
     }
 }
 
-/// The parts of the feed in which something of the mesh's own came, until they are read.
+/// The unread ranges of the change feed that contain writes to system namespaces.
 struct ContentNews {
     private static let partsMax = 64
     private var parts: [ClosedRange<FeedPosition>] = []
 
-    /// - Returns: whether nothing waited before.
+    /// - Returns: whether the list was empty, in which case the caller must schedule a read.
     mutating func add(_ news: FeedNews) -> Bool {
         defer {
-            // Joined to the last one, they take with them what apps wrote in between.
+            // At the limit the last range grows, and then includes application writes too.
             if let last = parts.last,
                 last.upperBound == news.after || parts.count == Self.partsMax
             {

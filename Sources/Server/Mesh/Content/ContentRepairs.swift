@@ -6,7 +6,7 @@ internal import MeshContentStore
 internal import MeshCore
 internal import MeshStore
 
-/// Follows the repair of each damaged tree: when to try again, and why it does not advance.
+/// Tracks the repair of each release with corrupt files: when to retry, and why it has stalled.
 struct ContentRepairs {
     private static let retryDelay = Duration.seconds(60)
 
@@ -19,7 +19,7 @@ struct ContentRepairs {
         self.logger = logger
     }
 
-    /// The damaged trees whose repair has not been tried lately.
+    /// The manifests of the corrupt releases whose repair has not been tried recently.
     mutating func due(at now: Instant) -> [Digest] {
         let damaged = shelf.damagedTrees
         running = running.filter { damaged.contains($0.key) }

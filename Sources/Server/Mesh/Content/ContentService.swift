@@ -12,7 +12,6 @@ internal import MeshTrust
 
 /// Why a content request failed.
 package enum ContentError: Error, Hashable {
-    /// The request is invalid, for the given reason.
     case refused(String)
     /// A release with the same or a higher number exists.
     case notNewer(highest: ReleaseNumber)
@@ -24,7 +23,7 @@ package enum ContentError: Error, Hashable {
     case noRoom(String)
 }
 
-/// Content on one node: what is served, the state of rollouts, and publishing.
+/// Publishes and serves content: signed releases of files, which are rolled out on named channels.
 ///
 /// Everything asynchronous runs on the content queue, and does not block the caller.
 package struct ContentService: Sendable {
@@ -38,7 +37,7 @@ package struct ContentService: Sendable {
     /// The release that each channel serves now. Does no I/O.
     package var served: [String: ServedChannel] { lane.served }
 
-    /// Tells later whether `served` is still the same. Call this before reading that.
+    /// Returns a function that reports whether `served` is unchanged. Call this before reading it.
     package func watchServed() -> @Sendable () -> Bool {
         { [validity = lane.servedValidity] in validity.holds }
     }
@@ -80,19 +79,16 @@ package struct ContentService: Sendable {
         ContentOverview.Server(name: certificate.ticket.node, member: RolloutMember(certificate))
     }
 
-    /// The newest release of a channel, as it was signed.
     package func latest(_ channel: String) async throws -> SignedRelease? {
         try await lane.run { $0.rollout.channels[channel]?.catalog.latest }
     }
 
-    /// One release of a channel, as it was signed.
     package func release(
         _ number: ReleaseNumber, of channel: String
     ) async throws -> SignedRelease? {
         try await lane.run { $0.rollout.channels[channel]?.catalog[number] }
     }
 
-    /// The bytes of a stored manifest.
     package func manifest(_ manifest: Digest) async throws -> [UInt8]? {
         try await lane.run { isWithdrawn(manifest, $0) ? nil : $0.shelf.manifestBytes(manifest) }
     }

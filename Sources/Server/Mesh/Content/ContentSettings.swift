@@ -2,35 +2,33 @@
 
 package import MeshContent
 
-/// How content is kept and moved on this node.
+/// How this node stores and downloads content, that is, published releases of files.
 public struct ContentSettings: Sendable {
-    /// The folder of all channels.
+    /// The directory that holds all channels.
     public var directory: String
-    /// Bytes that stay free for records whatever is published.
+    /// The disk space, in bytes, that content must leave free for records.
     public var reserve: UInt64 = 256 << 20
-    /// Releases of a channel that are kept while there is room, including the active one and its
-    /// rollback.
+    /// The releases kept per channel if space allows, including the active one and its rollback.
     public var keep = 3
-    /// How long a server that is ready waits for its neighbours.
+    /// How long to wait for the site's other servers before activating a downloaded release.
     public var patience = Duration.seconds(60)
-    /// Bytes a second read by the scrub.
+    /// The bytes per second that the background check for corruption reads.
     public var scrubBytes = 2 << 20
-    /// A shell command that says by its exit code whether a release is well; nil for none.
+    /// A shell command that exits with 0 if a newly activated release works; nil for none.
     public var probe: String?
-    /// Bytes a second that may come from other sites; nil for any.
+    /// The rate limit for downloads from other sites; nil for no limit.
     public var bytesPerSecond: Int?
-    /// When chunks may come from other sites, by the site's clock, as `22:00-06:00`; nil for
-    /// always.
+    /// The local times, as `hh:mm`, between which downloads from other sites run; nil for always.
     public var hours: (from: String, to: String)?
     package var exchange = ContentTuning()
 
-    /// Whether chunks may come from other sites at a time of day, `hh:mm`.
+    /// Whether a time of day, as `hh:mm`, is within `hours`.
     func isOpen(at time: String) -> Bool {
         guard let hours else { return true }
         return hours.from <= hours.to
             ? (hours.from..<hours.to).contains(time) : time >= hours.from || time < hours.to
     }
 
-    /// The defaults for a folder.
+    /// Creates the default settings for a directory.
     public init(directory: String) { self.directory = directory }
 }

@@ -6,9 +6,10 @@ internal import MeshContentStore
 internal import MeshCore
 internal import MeshStore
 
-/// Connects the two content state machines, `ContentRollout` and `ContentExchange`, to the disk.
+/// Connects two state machines to the disk: `ContentRollout`, which decides when to download and
+/// activate a release of files, and `ContentExchange`, which transfers its chunks between peers.
 ///
-/// It lives on the queue of `ContentLane`, which sends its messages and runs its background work.
+/// It runs on `ContentQueue`, which sends its messages and runs its background work.
 struct ContentWorker {
     /// Work that must not block the queue.
     enum Background {
@@ -17,7 +18,7 @@ struct ContentWorker {
         case decide(StageDecision)
     }
 
-    /// What the lane does after each piece of work.
+    /// What `ContentQueue` does after each piece of work.
     struct Output {
         /// The releases to serve over HTTP, if they have changed.
         var served: [String: ServedChannel]?
@@ -32,7 +33,7 @@ struct ContentWorker {
     private(set) var rollout: ContentRollout
     /// The releases that publishers are uploading, by manifest.
     private(set) var uploads: [Digest: Release] = [:]
-    /// By channel.
+    /// The current download of each channel.
     private(set) var meters: [String: DownloadMeter] = [:]
     private(set) var events = Counters<NodeEvent>()
     var wallClock = ContentClock()
@@ -175,7 +176,7 @@ struct ContentWorker {
 
     // MARK: The exchange
 
-    /// Performs the exchange's effects, and returns everything that the lane has to do.
+    /// Performs the exchange's effects, and returns everything that `ContentQueue` has to do.
     mutating func settle() -> Output {
         while true {
             for manifest in shelf.takeFound() { repair(manifest) }

@@ -5,9 +5,9 @@ internal import MeshBasics
 internal import MeshContent
 internal import MeshProcess
 
-/// A site's own command that says by its exit code whether a release is well.
+/// Runs the operator's health check of a newly activated release. Exit code 0 means that it passed.
 enum ProbeCommand {
-    /// Runs a shell command to its end, for at most 20 s, and 5 s more where it does not heed that.
+    /// Blocks until the command ends. It gets SIGTERM after 20 s, and SIGKILL 5 s later.
     static func run(_ command: String, environment: [String: String]) -> ProbeOutcome {
         let all = ProcessInfo.processInfo.environment.merging(environment) { $1 }
         let arguments = ["timeout", "-k", "5", "20", "/bin/sh", "-c", command]

@@ -36,9 +36,8 @@ package struct ServedChannel: Sendable {
 
 /// The files of one release.
 package struct ServedRelease: Sendable {
-    /// One file of it.
     package struct File: Sendable {
-        /// Within the release.
+        /// The path relative to the release's directory.
         package let path: String
         package let byteCount: Int
         /// A hash of its content: equal on every server.
@@ -52,7 +51,7 @@ package struct ServedRelease: Sendable {
 
     package let number: ReleaseNumber
     let tree: ServedTree
-    /// Paths on disk.
+    /// The paths on disk of the files that await repair.
     let damaged: Set<String>
 
     /// Looks a file up by its path, in composed or decomposed form.
@@ -90,7 +89,7 @@ final class ServedTree: Sendable {
     let manifest: Digest
     let layout: Layout
     let unicodePaths = UnicodePathIndex()
-    /// The stamp under which each file was last found intact. A new process starts with none.
+    /// Each file's metadata when it was last verified, by index. A new process starts with none.
     let stamps = Mutex<[Int: FileStamp]>([:])
     private let folder: String
 

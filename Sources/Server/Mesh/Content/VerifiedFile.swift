@@ -41,7 +41,7 @@ package struct VerifiedFile: Sendable {
 
     private var stamp: FileStamp? { file.tree.stamps.withLock { $0[file.index] } }
 
-    /// Tells later, with one system call, whether the file is still as it was found intact.
+    /// Returns a function that checks with one system call that the verified file is unchanged.
     package func watch() -> (@Sendable () -> Bool)? {
         guard let stamp else { return nil }
         return { [path = file.tree.path(file.index)] in stamp.matches(fileAt: path) }

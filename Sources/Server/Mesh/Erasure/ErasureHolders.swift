@@ -12,15 +12,16 @@ internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 
-/// The known servers and sinks, and what their receipts say about erasures.
+/// Works out which holders of a scope have confirmed each erasure (a signed order to destroy
+/// records). Holders are servers, and sinks: connectors that export records to external systems.
 struct ErasureHolders {
     struct Server {
         let certificate: Certificate
         /// False once it has left, or was replaced or revoked.
         let isMember: Bool
-        /// Whether its release does not replicate erasures.
+        /// Whether its version is too old to replicate erasures.
         let lacksErasures: Bool
-        /// Whether its release ignores the copies by which a former holder receives an erasure.
+        /// Whether its version ignores the copy of an erasure that is sent to former holders.
         let lacksCopies: Bool
 
         func isTooOld(for scope: Scope) -> Bool {
@@ -121,7 +122,7 @@ struct ErasureHolders {
         holders(of: scope).filter(\.isMember)
     }
 
-    /// Of a scope that all partitions hold, each counts the servers whose receipts it stores.
+    /// If all shards of the centre hold a scope, each counts the servers whose receipts it stores.
     private func holders(of scope: Scope) -> [Server] {
         let fleet: FleetState = store.fleet.state
         let all: [Server] = servers.filter { server in
@@ -159,7 +160,7 @@ struct ErasureHolders {
                 {
                     store.fleet.certificate.allows(.read, receipts.home) ? .pending : .unknown
                 }
-            // The releases that lack copies also leave the chunks of an erased file on disk.
+            // Those older versions also leave the chunks of an erased file on disk.
             let outcome: State =
                 hasFiles && server.lacksCopies ? .tooOld : State(receipt?.outcome ?? .scrubbed)
             return Progress.Entry(
@@ -177,7 +178,7 @@ struct ErasureHolders {
         var sites = Dictionary(grouping: holders, by: \.certificate.ticket.appSite).mapValues {
             $0.contains { $0.isMember && $0.certificate.allows(.read, scope) }
         }
-        // All partitions see the centre's sinks, and their reports on a shared scope are added up.
+        // All shards see the centre's sinks, and their reports are summed, so only one counts them.
         if scope.soleSite(appSite: store.appSite) == nil, !partitions.serves(store.appSite) {
             sites[store.appSite] = nil
         }

@@ -6,18 +6,18 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Finds the stored versions that a selection matches, tombstones included.
+/// Previews an erasure: finds the stored versions of the selected keys, tombstones included.
 struct ErasureSearch {
     private static let examplesMax = 10
     private static let keysPerRead = 500
-    /// The most places that are listed only as a precaution.
+    /// The most log positions that are listed only as a precaution.
     private static let optionalPlacesMax = 64
 
     private let store: Store
     private let keys: [RecordKey]
     private let prefix: [UInt8]?
     private let scopes: [Scope]
-    /// Listed even without a match, since a match may be on a server that is offline.
+    /// This scope is listed even without a match, since an offline server may have one.
     private let forced: Scope?
 
     /// Error messages never quote a key, since they may be logged.

@@ -7,8 +7,9 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// The operator's side of erasure. The methods read the database, so call them on the store's
-/// reader threads.
+/// Previews, submits and tracks erasures: signed orders to destroy records on every server.
+///
+/// The methods read the database, so call them on the store's reader threads.
 package struct ErasureService: Sendable {
     private static let listedMax = 1000
 
@@ -43,7 +44,7 @@ package struct ErasureService: Sendable {
         guard erasure.stands(under: root) else {
             throw Problem(.erasureRefused, "the erasure is signed by a retired key")
         }
-        // It would also erase what is written until then.
+        // An erasure with a future time would also erase records that are not yet written.
         guard erasure.before <= ActivityLog.nowMilliseconds else {
             throw Problem(
                 .erasureRefused, "the erasure's time is ahead of this server's; check both clocks")
@@ -59,15 +60,14 @@ package struct ErasureService: Sendable {
         return (try await status(of: erasure.id), isNew)
     }
 
-    /// The site of a scope that only one partition holds; nil if all hold it.
+    /// The site of a scope that only one shard of the centre holds; nil if all hold it.
     package func soleSite(of scope: Scope) -> String? { scope.soleSite(appSite: store.appSite) }
 
-    /// The site whose partition has to store an erasure, which is not verified here.
+    /// The site whose shard has to store an erasure. The document is not verified here.
     package func site(of document: [UInt8]) -> String? {
         (try? Erasure(verified: document)).flatMap { soleSite(of: $0.scope) }
     }
 
-    /// The erasures that this server holds.
     package func list() async throws -> ErasuresView {
         let holders = try await ErasureHolders(surveyor, partitions: partitions)
         var views: [ErasureView] = []
@@ -103,7 +103,7 @@ package struct ErasureService: Sendable {
 extension Scope {
     var siteName: String? { if case .site(let name) = audience { name } else { nil } }
 
-    /// The site of a scope that only one partition holds; nil if all hold it.
+    /// The site of a scope that only one shard of the centre holds; nil if all hold it.
     func soleSite(appSite: String) -> String? {
         guard case .site(let site) = audience, site != appSite else { return nil }
         return site

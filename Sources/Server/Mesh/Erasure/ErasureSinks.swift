@@ -6,7 +6,8 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Finds the sinks whose targets may hold a scope, and reads their receipts. It serves one request.
+/// Finds the sinks (connectors that export records to external systems) that may have exported a
+/// scope, and reads which erasures they have confirmed. An instance caches for one request.
 final class ErasureSinks {
     struct Holder {
         let name: String
@@ -67,7 +68,7 @@ final class ErasureSinks {
         return selection.former.contains(scope.namespace) ? .former : nil
     }
 
-    /// A standby is left out if another bridge answers for its target.
+    /// A standby connector is left out if another bridge runs the active one.
     private func sinks(in home: Scope) throws -> [ConnectorRecord] {
         if let known = sinks[home] { return known }
         let all: [ConnectorRecord] = try ConnectorRecord.all(in: home, of: store)

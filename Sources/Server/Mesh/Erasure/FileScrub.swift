@@ -23,12 +23,12 @@ struct FileScrub {
         return storage.residueRemoval == nil ? .rowsDeleted : .scrubbed
     }
 
-    /// Removes what earlier holders of a shared store have erased from this host's index.
+    /// Removes from this host's index what other hosts erased while they held the store's lease.
     func finishInherited() async throws {
         if storage.store.leased != nil { try await IndexScrub(of: index.follower).run() }
     }
 
-    /// Spares `finishInherited` the erasures that this host has completed.
+    /// Records the erasures that this host has completed, so that `finishInherited` skips them.
     func noteConfirmed(_ scopes: [Scope]) {
         storage.store.attempt("record an erasure in the query index") {
             try IndexScrub(of: index.follower).noteErased(Set(scopes.map(\.namespace)))

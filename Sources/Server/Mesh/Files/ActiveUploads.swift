@@ -42,6 +42,6 @@ final class ActiveUploads: Sendable {
 
     func end(_ copy: FileCopy) { copies.withLock { _ = $0.remove(copy) } }
 
-    /// The copies whose head this process may still write.
+    /// The uploads whose head (the record that makes a file visible) this process may still write.
     var unfinished: Set<FileCopy> { copies.withLock { $0 } }
 }

@@ -6,9 +6,10 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Writes the marker and the chunks of one new copy of a file. Call it on a reader thread.
+/// Writes one copy of a file's content: a marker record, which says whether the upload is still
+/// open, and one record for each chunk. Call it on a reader thread.
 struct CopyWriter: Sendable {
-    /// Orders wait for the transaction in progress, so only this many chunks are queued at a time.
+    /// Other writes wait for the transaction in progress, so few chunks are queued at a time.
     private static let chunksInFlight: Int = 8
 
     let copy: FileCopy
@@ -40,7 +41,7 @@ struct CopyWriter: Sendable {
         return complete != nil && store.author == author ? author : nil
     }
 
-    /// It does not wait, because an open marker only delays the collection of the copy.
+    /// Marks the upload as closed. It does not wait, as a failure only delays garbage collection.
     func close() {
         store.write(mark(.closed)) { [store] in store.report($0, of: "mark an upload as complete") }
     }

@@ -9,15 +9,17 @@ internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 
-/// Deletes the chunks that no head needs, and recovers those of a head that has come back.
+/// The garbage collector for files. It runs on a reader thread.
 ///
-/// It runs on a reader thread.
+/// A file is a head record that refers to a copy of its content, which is a marker record and chunk
+/// records. The collector deletes orphans (copies without a head) after a grace period. It also
+/// recovers the content of bare heads, which a revocation revived after their copy was deleted.
 struct FileCollector: Sendable {
     /// What a round has left to do in a scope, and when it first saw each copy in that state.
     private struct Sightings {
         var orphans: [FileCopy: Instant] = [:]
         var bareHeads: [FileCopy: Instant] = [:]
-        /// Where the feed stood before a round that left nothing to do.
+        /// The feed position before the last round, if that round left nothing to do.
         var settledAt: FeedPosition?
     }
 
@@ -124,7 +126,7 @@ struct FileCollector: Sendable {
     ) async {
         let isOverdue: Bool = node.at.since(since) >= grace * OrphanedCopy.takeoverFactor
         guard file.collectors.contains(store.author.node) || isOverdue,
-            // Under constant load no round proves two servers equal.
+            // Under constant load, no anti-entropy round finds two servers in sync.
             hasSyncedWithCentre(since: since, node: node) || (isOverdue && online >= grace)
         else { return }
         do {
@@ -152,7 +154,7 @@ struct FileCollector: Sendable {
             hasSynced: hasSynced(with: member?.site ?? store.site, since: since, node: node))
     }
 
-    /// A head leaves its writer through a server of the same site or of the centre.
+    /// Whether any head from that site would have arrived, through its servers or the centre.
     private func hasSynced(with site: String, since: Instant, node: NodeSnapshot) -> Bool {
         let others: [Member] = node.members.values.filter {
             $0.node != store.author.node && $0.state != .left && $0.state != .revoked

@@ -7,7 +7,8 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Writes a file's content again from deleted chunks, after a revocation has revived its head.
+/// Rewrites a file's content from its deleted chunks. This is needed when the server that deleted
+/// the file is revoked, which revives the file's head (its metadata record).
 struct FileRecovery: Sendable {
     let file: FileParts.BareHead
     let parts: FileParts

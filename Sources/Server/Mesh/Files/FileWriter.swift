@@ -7,7 +7,8 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Stores a file as a marker, chunks and a head, in that order. Call it on a reader thread.
+/// Stores a file as records: a marker for the upload, the chunks, and last the head, which holds
+/// the metadata and makes the file visible. Call it on a reader thread.
 package struct FileWriter: Sendable {
     private static let attemptsMax: Int = 3
     /// Uploads leave this much disk space to other records.
@@ -50,12 +51,13 @@ package struct FileWriter: Sendable {
         // A log cannot delete the chunks of an upload that loses the race for its key.
         if isLog { try await uploads.lock(name) }
         defer { if isLog { uploads.unlock(name) } }
-        // A log accepts a key that it has only from a retry.
+        // A retry needs no chunks, and a log namespace refuses any other write to an existing key.
         guard try await records.wouldApply(write),
             try !isLog || store.get(name.key, in: name.scope) == nil
         else { return try await records.submit(write) }
 
-        // An acknowledgement of the head covers only its own log, which a pause or repair ends.
+        // The head's ack covers the chunks only if the same writer generation wrote them. A pause
+        // or a repair starts a new generation, and the chunks are then written again.
         for _ in 0..<Self.attemptsMax {
             let writer = CopyWriter(of: head, at: name, in: store)
             uploads.begin(writer.copy)

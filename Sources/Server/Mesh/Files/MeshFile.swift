@@ -8,7 +8,7 @@ internal import MeshStore
 
 /// One version of a file. It stays readable for the grace period after it is replaced or deleted.
 public struct MeshFile: Sendable {
-    /// The head, as lists and feeds show it.
+    /// The file's metadata record, as lists and feeds show it.
     public let record: MeshRecord
     /// Two files with the same tag have the same content, on any server.
     package let entityTag: String

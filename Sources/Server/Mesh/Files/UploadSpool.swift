@@ -7,7 +7,8 @@ internal import MeshReplication
 
 /// Holds an upload on disk until it is complete, so that an abandoned one is never replicated.
 ///
-/// Its key exists only in memory. Sealed servers and erasures can therefore ignore the file.
+/// The file is encrypted with a key that exists only in memory, so encryption at rest and erasures
+/// can ignore it.
 struct UploadSpool {
     let size: Int
     let hash: Digest

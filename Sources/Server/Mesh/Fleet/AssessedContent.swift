@@ -8,15 +8,14 @@ internal import MeshHealth
 internal import MeshMembership
 internal import MeshTrust
 
-/// The channels of one moment, with one line for each member that has or should have them.
+/// The rollout status of every content channel, with a row for each server that should have it.
 package struct AssessedContent: Sendable {
-    /// The releases and their rollouts.
     package let overview: ContentOverview
     /// Whether newer releases can arrive.
     package let isCentreReachable: Bool
-    /// This server's line, by channel.
+    /// This server's row, by channel.
     package private(set) var own: [String: ServerContentView] = [:]
-    /// The other servers' lines, by channel.
+    /// The other servers' rows, by channel.
     package private(set) var others: [String: [ServerContentView]] = [:]
 
     init(_ survey: HealthSurvey) throws {

@@ -7,9 +7,9 @@ internal import MeshReplication
 internal import MeshStore
 internal import Synchronization
 
-/// Collects `ClientFacts` from the API, the daemon and the store.
+/// Collects what health checks need to know about clients: failed and slow requests, expiring
+/// tokens, unusable URLs, invalid settings and repeated restarts.
 package final class ClientMonitor: Sendable {
-    /// The sender of a request.
     package enum Caller: Sendable {
         case stranger, local
         case token(String)
@@ -55,7 +55,7 @@ package final class ClientMonitor: Sendable {
         store.suspension != nil || disk.watch.isFull || disk.lacksDescriptors
     }
 
-    /// The number of the current tally.
+    /// The number of the current counting interval.
     package var period: Int { tallies.load(ordering: .relaxed) }
 
     package func count(

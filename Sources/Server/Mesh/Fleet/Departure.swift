@@ -20,11 +20,11 @@ struct Departure: Sendable {
 
     private var store: Store { storage.store }
 
-    /// Writes are refused meanwhile, because one that followed the comparison would be lost.
+    /// Writes are refused meanwhile, because one after the last anti-entropy round would be lost.
     ///
     /// - Parameter isForced: whether to leave even if no peer holds everything.
-    /// - Returns: the peer that holds everything, or the partitions that together do. It is nil if
-    ///   the departure had to be forced.
+    /// - Returns: the peer that holds everything, or the shards of the centre that together do. It
+    ///   is nil if the departure had to be forced.
     func leave(isForced: Bool) async throws(MeshError) -> String? {
         try state.begin()
         let target: String?
@@ -59,7 +59,7 @@ struct Departure: Sendable {
         // Jobs run in order, so every accepted write is stored once this one returns.
         do { _ = try await store.ingest([]) } catch { if !isForced { throw error } }
         if !isForced { try await requireEscrowOwnersLinked() }
-        // No peer compares a former group, so its scopes can only be left once they are drained.
+        // No peer syncs a group that this site has left, so only its unsent records matter.
         let unsent = await engine.snapshot().unsent ?? [:]
         let scopes: [Scope] = try store.scopes().filter {
             !store.fleet.isWithdrawn($0) || unsent[$0] != nil

@@ -9,10 +9,10 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Fetches the discarded records of this server or, through inquiries, of another.
+/// Fetches the records that a revocation or a fork discarded, from this server or from another.
 ///
-/// A response to an inquiry is a record that no erasure covers. It is therefore encrypted with
-/// ephemeral keys, and nobody can read it after the transfer.
+/// Another server responds through `RemoteInquiries`, in a record that no erasure covers. It is
+/// therefore encrypted with ephemeral keys, and nobody can read it after the transfer.
 package struct DiscardTransfer: Sendable {
     package typealias Body = @Sendable (([UInt8]) async throws -> Void) async throws -> Void
 

@@ -4,7 +4,7 @@ internal import FoundationEssentials
 internal import MeshHealth
 internal import MeshStore
 
-/// Keeps each channel's `DownloadWait` in the store's notes.
+/// Persists how long each content channel has waited for the download window, `content.hours`.
 struct DownloadWaitLog: Sendable {
     private static let name: [UInt8] = Array("waits".utf8)
 

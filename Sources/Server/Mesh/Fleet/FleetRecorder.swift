@@ -8,7 +8,8 @@ internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
 
-/// Saves the result of the fleet changes that the engine has applied: the seeds, then the receipt.
+/// Persists the result of an operator's change of groups or seeds: first the seed addresses, then
+/// the receipt that tells the centre that this server has applied the change.
 final class FleetRecorder: Sendable {
     private static let retryDelay = Duration.seconds(10)
 

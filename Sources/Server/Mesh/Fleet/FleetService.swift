@@ -30,7 +30,6 @@ public struct FleetService: Sendable {
         return service
     }
 
-    /// The source of the facts that the engine does not have.
     package var monitor: HealthMonitor { surveyor.monitor }
 
     func survey() async throws -> HealthSurvey {

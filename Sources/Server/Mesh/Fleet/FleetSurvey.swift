@@ -8,9 +8,9 @@ internal import MeshMembership
 internal import MeshStore
 internal import MeshTrust
 
-/// Joins the certificates of all servers with what the engine knows of them. It judges nothing.
+/// A snapshot of all known servers, which joins their certificates with the engine's state.
+/// `HealthSurvey` evaluates it.
 struct FleetSurvey {
-    /// One known server.
     struct Server {
         let certificate: Certificate
         let facts: ServerFacts
@@ -42,7 +42,7 @@ struct FleetSurvey {
             first
         }
         servers.reserveCapacity(certificates.count)
-        // A partition also knows the authors of shared records, but not how they are.
+        // A shard of the centre has certificates from outside its range, but no status for them.
         let range = store.fleet.certificate.ticket.servedRange ?? .all
         for certificate in certificates
         where certificate.ticket.isCentral || range.contains(site: certificate.ticket.site) {

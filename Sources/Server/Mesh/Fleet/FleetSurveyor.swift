@@ -3,7 +3,7 @@
 internal import MeshStore
 internal import MeshTrust
 
-/// The sources of a `FleetSurvey`.
+/// What a `FleetSurvey`, the snapshot of all known servers, reads from.
 struct FleetSurveyor: Sendable {
     let store: Store
     let engine: EngineHandle
@@ -11,7 +11,7 @@ struct FleetSurveyor: Sendable {
     let listenPort: Int
 }
 
-/// The sources of a `HealthSurvey`.
+/// What a `HealthSurvey`, the assessment of their health, reads from.
 struct HealthSurveyor: Sendable {
     let fleet: FleetSurveyor
     let monitor: HealthMonitor

@@ -25,7 +25,7 @@ extension HealthView {
 }
 
 extension [ChannelHealth] {
-    /// `ok`, `failed`, or the settled channels of all, such as `2/3`; nil without channels.
+    /// `ok`, `failed`, or the fraction of settled channels, such as `2/3`; nil without channels.
     fileprivate var summary: String? {
         if isEmpty { return nil }
         if contains(where: { $0.state == .failed }) { return "failed" }
@@ -122,6 +122,6 @@ extension WhyView {
 }
 
 extension PendingRecords {
-    /// The age for the API, which has none when nothing waits.
+    /// The age as the API reports it; nil if no record is pending.
     var seconds: Double? { count > 0 ? age.seconds : nil }
 }

@@ -76,7 +76,7 @@ package struct HealthMonitor: Sendable {
         }
     }
 
-    /// - Parameter isPatient: whether to wait for a content queue that is merely busy.
+    /// - Parameter waitsIfBusy: whether to wait without a timeout unless the disk is stalled.
     func content(isPatient: Bool) async throws -> Content {
         try await state.content.value(read: readContent) {
             try await stall(orAfter: isPatient ? nil : Self.contentTimeout)

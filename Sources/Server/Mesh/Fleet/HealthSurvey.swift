@@ -10,7 +10,7 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Collects the facts of one moment and assesses them. It never waits for a stalled disk.
+/// Collects and assesses the health of all known servers. It never waits for a stalled disk.
 struct HealthSurvey: Sendable {
     /// For this long after its last server was revoked, a site is reported as vacant.
     private static let vacancyMilliseconds: UInt64 = 30 * 86_400_000
@@ -50,7 +50,7 @@ struct HealthSurvey: Sendable {
         assessment = Assessment(facts)
     }
 
-    /// Another partition has other sites' releases, so it assesses its own servers.
+    /// Another shard of the centre has other sites' releases, so it assesses its own servers.
     private static func seesContent(_ own: Certificate, of other: Certificate) -> Bool {
         let site = other.ticket.site
         if site == own.ticket.site { return true }
@@ -109,7 +109,7 @@ struct HealthSurvey: Sendable {
         return facts
     }
 
-    /// Once every linked peer is in sync after the damage, none of them has the records.
+    /// If every linked peer has synced since the corruption, none of them has the lost records.
     private static func isRepairOver(_ surveyor: HealthSurveyor, _ snapshot: NodeSnapshot) -> Bool {
         let sinceDamage = surveyor.fleet.store.statistics.sinceDamage ?? surveyor.clock.uptime
         return !snapshot.peers.isEmpty

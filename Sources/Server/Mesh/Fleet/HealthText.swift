@@ -3,7 +3,7 @@
 internal import MeshAPI
 internal import MeshHealth
 
-/// The English text of a health issue. No other code words one.
+/// The English text of a health issue. All such text is in this file.
 struct HealthText {
     private let issue: HealthIssue
 
@@ -22,7 +22,6 @@ struct HealthText {
             advice: advice)
     }
 
-    /// What is wrong, and why.
     private var message: String {
         switch issue.code {
         case .unsent:
@@ -147,7 +146,6 @@ struct HealthText {
         }
     }
 
-    /// What to do.
     private var advice: String? {
         switch issue.code {
         case .unsent: "check the WAN link, and run 'meshctl check' at the centre"

@@ -6,7 +6,8 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// Keeps the open incidents as health issues, and rereads only the sites that have changed.
+/// Turns unacknowledged incidents (recorded events that may have lost or duplicated data) into
+/// health issues. It rereads only the sites that have changed.
 struct IncidentScan: Sendable {
     /// Each site has one issue for each server with open incidents.
     private(set) var issues: [String: [HealthIssue]] = [:]

@@ -7,7 +7,8 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// Lists, shows and acknowledges the incidents of the sites that this server holds.
+/// Lists, shows and acknowledges incidents: recorded events, such as a restored disk or a cloned
+/// server, that may have lost or duplicated data.
 package struct IncidentService: Sendable {
     private typealias Filed = (site: String, incident: Incident)
 

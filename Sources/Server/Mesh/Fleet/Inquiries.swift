@@ -10,7 +10,7 @@ internal import MeshTrust
 struct Inquiries {
     /// The most requests that `pending` reads. Answered ones count: each sender keeps its key.
     private static let readMax: Int = 256
-    /// An older release is ignored. The limit exceeds the clock error that goes uncorrected.
+    /// Older requests to release rights are ignored. This exceeds the uncorrected clock error.
     private static let releaseAgeMaxMilliseconds: UInt64 = 300_000
 
     private let store: Store
@@ -26,7 +26,6 @@ struct Inquiries {
         certificate.allows(.write, NamespacePolicy.scope)
     }
 
-    /// Whether this server may send requests.
     var maySend: Bool { Self.maySend(store.identity.certificate) }
 
     func send(_ inquiry: Inquiry, to certificate: Certificate) async throws {

@@ -30,7 +30,7 @@ final class LastKnown<Value: Sendable>: Sendable {
         try await result(read: read, giveUp: giveUp).get()
     }
 
-    /// The same, for a caller that only keeps the value recent. A failed read changes nothing.
+    /// Like `value`, but returns a failure instead of throwing it. A failure leaves `last` as is.
     @discardableResult
     func result(
         read: @escaping Read, giveUp: @escaping @Sendable () async throws -> Void

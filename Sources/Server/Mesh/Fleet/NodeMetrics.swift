@@ -24,7 +24,6 @@ extension Metric {
 }
 
 extension FleetService {
-    /// The metrics of this node and of the sites that it knows.
     package func metrics() async throws -> [Metric] {
         let health = try await HealthSurvey(surveyor)
         return await NodeMetrics(surveyor: surveyor, readiness: readiness, health: health).all()

@@ -8,7 +8,6 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// The state that a node keeps for `RemoteInquiries`.
 final class InquiryState: Sendable {
     /// Servers with an open inquiry. A second one would overwrite the first.
     let open = Mutex<Set<NodeID>>([])
@@ -18,7 +17,6 @@ final class InquiryState: Sendable {
 }
 
 extension FleetService {
-    /// Diagnostics of other servers.
     package var inquiries: RemoteInquiries {
         RemoteInquiries(store: surveyor.fleet.store, fleet: self)
     }

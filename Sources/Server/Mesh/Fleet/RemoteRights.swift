@@ -7,8 +7,9 @@ internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
 
-/// Lets the centre see and release a site's stranded rights. A server of that site decides, because
-/// only it can tell a dead neighbour from a broken uplink.
+/// Lets the centre list and release a site's stranded rights: the shares of bounded counters that
+/// an unreachable server holds. A server of that site decides, because only it can tell a dead
+/// neighbour from a broken uplink.
 package struct RemoteRights: Sendable {
     private let inquiries: RemoteInquiries
     private var store: Store { inquiries.store }
@@ -33,7 +34,7 @@ package struct RemoteRights: Sendable {
         }.value
     }
 
-    /// A response is a record, so it needs a working disk. Release 0.3.0 sends none.
+    /// Prefers a server that can respond, which needs a working disk and version 0.4 or later.
     private func responder(among running: [NodeID]) async throws -> NodeID? {
         let failing: Set<ServerReport.Trouble> = [.diskFull, .diskStalled, .diskReadOnly]
         let reports: ReportBook = try await inquiries.fleet.survey().fleet.snapshot.reports

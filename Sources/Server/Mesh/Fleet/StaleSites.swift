@@ -6,7 +6,7 @@ internal import MeshMembership
 internal import MeshTrust
 
 extension FleetService {
-    /// The sites of this partition that may hold records which this server lacks.
+    /// The sites of this shard of the centre that may hold records which this server lacks.
     package func staleSites(in partitions: PartitionService) async throws -> StaleSites {
         let central: Set<String> = Set(partitions.map.partitions.map(\.site))
         let sites: [StaleSites.Site] = try await survey().assessment.sites

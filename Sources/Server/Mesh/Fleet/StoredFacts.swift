@@ -31,7 +31,7 @@ struct StoredFacts: Sendable {
         stock = last.stock
         incidents = last.incidents
         store.attempt("read the incidents") { try incidents.step(in: store) }
-        // A server that cannot see a fork's acknowledgement would warn for ever.
+        // A server that cannot see a fork's acknowledgement ignores it, or would warn for ever.
         let log: IncidentLog = IncidentLog(store)
         forked = try store.logs.forkedAuthors().filter {
             try !incidents.acknowledgedForks.contains($0.node)
@@ -40,7 +40,7 @@ struct StoredFacts: Sendable {
         corruptRecords = try store.damageCount(in: nil)
         databaseBytes = try store.diskBytes()
         standbys = try store.leased?.standbys()
-        // There may be thousands of revocations, so only one of a known server rereads them.
+        // There may be thousands of revocations, so they are reread only if this count changes.
         revokedCount = certificates.count { store.revocations.isRevoked($0) }
         revocations =
             revokedCount == last.revokedCount ? last.revocations : try store.revocations.all()

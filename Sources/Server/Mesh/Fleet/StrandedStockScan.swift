@@ -4,11 +4,14 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshStore
 
-/// Finds out whether this server has to report stranded stock. Only the oldest running server of a
-/// site does, so that the site has one issue. A server that waits long for its share reports that.
+/// Detects stranded stock: a share of a bounded counter that nobody can spend, because the server
+/// that holds it is unreachable or catching up.
+///
+/// Only the oldest running server of a site reports it, so that the site has one issue. A server
+/// that has long been unable to use its own share also reports that.
 struct StrandedStockScan: Sendable {
     private static let interval: Duration = .seconds(60)
-    /// Rights are spread evenly, so the first counters usually settle it.
+    /// Shares are spread evenly, so a small sample of counters usually finds a stranded one.
     private static let sampleSize: Int = 500
 
     private(set) var isStranded: Bool = false

@@ -60,7 +60,7 @@ final class Discovery: Sendable {
         return log
     }
 
-    /// How many rejected hosts the log had no room for.
+    /// How many rejected hosts were evicted from the full log.
     var unloggedHosts: UInt64 { history.withLock { $0.overflow } }
 
     func rejected(_ host: String?, code: String, reason: String) {

@@ -5,57 +5,48 @@ internal import MeshDiscovery
 internal import MeshLink
 internal import MeshTransport
 
-/// What discovery sent, heard and refused, so that an operator can be told why nobody is found.
+/// Statistics on multicast beacons and rejected hosts, which show an operator why no peer is found.
 package struct DiscoveryLog: Sendable {
-    /// What went out and came in on one interface.
     package struct Interface: Sendable {
-        /// Its name.
         package let name: String
-        /// The address that beacons come from.
+        /// The source address of this node's beacons.
         package var address = ""
-        /// Beacons sent.
         package var sent: UInt64 = 0
         /// Beacons that could not be sent.
         package var lost: UInt64 = 0
-        /// Why the last beacon could not; nil once one was sent again.
+        /// The last error in sending; nil after a success.
         package var error: String?
-        /// This node's own beacons, which came back: multicast works on this host.
+        /// This node's own beacons that looped back, which shows that multicast works on this host.
         package var own: UInt64 = 0
-        /// Beacons of other nodes of the mesh.
+        /// Beacons from other nodes of the mesh.
         package var heard: UInt64 = 0
-        /// When the last of those came.
         package var last: Instant?
     }
 
-    /// Somebody who was turned away, or could not be believed.
+    /// A host whose beacon or handshake was rejected.
     package struct Stranger: Sendable {
-        /// Where it is.
         package let host: String
-        /// A stable word for the cause.
+        /// A stable, machine-readable form of `reason`.
         package var code: String
-        /// What happened, for a person.
         package var reason: String
-        /// How often.
         package var count: UInt64 = 0
-        /// When it last was.
         package var last: Instant
     }
 
-    /// Stands for an interface where routers brought beacons from other networks.
+    /// The pseudo-interface for beacons that were routed from other networks.
     static let routed = "routed"
-    /// Most strangers that are remembered; the one that was met least often makes room.
+    /// At this limit, the host with the lowest count is evicted.
     static let strangersMax = 32
-    /// A stranger that was not seen for so long is not in anybody's way any more.
+    /// A host is forgotten this long after its last rejection.
     static let strangerRest = Duration.seconds(600)
 
     private var heard: [String: Interface] = [:]
-    /// Hosts whose beacons or connections came to nothing.
     package private(set) var strangers: [Stranger] = []
-    /// Strangers that were forgotten for want of room.
+    /// The number of hosts that were evicted.
     package private(set) var overflow: UInt64 = 0
     /// Interfaces on which beacons are sent now.
     package var interfaces: [Interface] = []
-    /// Since when beacons have been sent.
+    /// When discovery started.
     package var began: Instant?
     /// Configured interfaces that are not up on this host.
     package var missingInterfaces: [String] = []
@@ -105,7 +96,7 @@ package struct DiscoveryLog: Sendable {
 }
 
 extension LinkError {
-    /// The kind of cause, for whoever dialled.
+    /// How this error is reported for an outgoing connection.
     var cause: DialFailure.Cause {
         switch self {
         case .selfConnect: .ownAddress

@@ -14,7 +14,7 @@ internal import MeshTrust
 internal import NIOCore
 internal import Synchronization
 
-/// Passes the events of TCP links to the engine, the content worker and the partitions' relay.
+/// Passes the events of TCP links to the engine, the content queue and the relay between shards.
 final class LinkHandler: Sendable {
     private let connections: LinkTable
     private let backlog = Mutex(Backlog())

@@ -4,7 +4,7 @@ internal import MeshEngine
 internal import MeshTransport
 internal import Synchronization
 
-/// The links that stand, by number.
+/// The established connections to peers.
 final class LinkTable: Sendable {
     private let connections = Mutex<[LinkID: LinkConnection]>([:])
 
@@ -17,7 +17,7 @@ final class LinkTable: Sendable {
         connections.withLock { $0[id] = connection }
     }
 
-    /// - Returns: whether it was there.
+    /// - Returns: whether the link was in the table.
     func remove(_ id: LinkID) -> Bool {
         connections.withLock { $0.removeValue(forKey: id) } != nil
     }

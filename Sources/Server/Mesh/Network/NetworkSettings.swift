@@ -6,7 +6,7 @@ internal import MeshStore
 internal import MeshTransport
 
 extension MeshConfiguration {
-    /// Where beacons are sent and heard.
+    /// The multicast settings for discovery.
     var beacons: BeaconPort.Group {
         var settings = BeaconPort.Group()
         settings.v4 = beaconGroup
@@ -19,7 +19,7 @@ extension MeshConfiguration {
 }
 
 extension DataDirectory.Identity {
-    /// What both ends of a link prove to each other.
+    /// The credentials that this server uses in a link's handshake.
     var ofLinks: LinkIdentity {
         LinkIdentity(
             certificate: certificate, key: linkKey, root: root, secrets: secrets,

@@ -2,7 +2,7 @@
 
 internal import MeshCore
 
-/// Remembers the servers whose release is too old to link here, by `SITE/NAME`.
+/// Remembers the servers whose version is too old to link here, by `SITE/NAME`.
 struct OutdatedPeers: Sendable {
     /// A server that has not tried for this long may be away for another reason.
     private static let lifetime: Duration = .seconds(3600)

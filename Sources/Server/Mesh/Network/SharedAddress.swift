@@ -10,18 +10,21 @@ internal import MeshStore
 internal import MeshTransport
 internal import MeshTrust
 
-/// The address that the servers of a site share: an app that knows only that one has a server as
-/// long as any is there.
+/// Runs the failover of a site's floating IP address, so that an application which knows only that
+/// address reaches a server as long as any is running.
+///
+/// Each poll asks `SharedAddressElection` what to do. The holder adds the address to an interface
+/// with a short lifetime and keeps renewing it, so the address disappears if the process dies.
 struct SharedAddress {
     private static let pause = Duration.milliseconds(100)
-    /// The address is renewed in each such look: it has a second to live.
+    /// The address expires a second after its last renewal.
     private static let renewal = 3
-    /// Looks after it has come here in which the segment is told, and those between later tellings:
-    /// whoever had it before may have said so too.
-    private static let (tellings, seldom) = (20, 10)
-    /// After a start a server first hears what became of the address.
+    /// A new holder announces the address at each of its first polls and less often afterwards,
+    /// because the previous holder may still have been announcing it too.
+    private static let (burstPolls, announcePeriod) = (20, 10)
+    /// How long a server waits to learn the true state, after its start or after losing a link.
     private static let firstPause = Duration.seconds(3)
-    /// A server that cannot have it leaves it to others for so long.
+    /// After failing to configure the address, a server leaves it to others for this long.
     private static let longPause = Duration.seconds(30)
 
     private let store: Store
@@ -35,11 +38,11 @@ struct SharedAddress {
     private var held: InterfaceAddress?
     private var looks = 0
     private var barredUntil = ContinuousClock.now + firstPause
-    /// Since when servers that answer are not linked here.
+    /// When each server that is alive was first seen without a link to this one.
     private var unlinked: [NodeID: ContinuousClock.Instant] = [:]
     private var complaint: String?
 
-    /// - Parameter text: the address as the settings say it; nil where it is none.
+    /// Returns nil if `text` is not an IP address.
     init?(
         _ text: String, store: Store, engine: EngineHandle, readiness: ReadinessCheck,
         clock: NodeClock, logger: Logger
@@ -50,7 +53,7 @@ struct SharedAddress {
         duty = AddressDuty(of: store.fleet.certificate.node)
     }
 
-    /// Takes part until the task is cancelled.
+    /// Takes part in the election until the task is cancelled.
     mutating func share() async {
         while !Task.isCancelled {
             switch duty.decide(await view(), at: clock.now) {
@@ -99,8 +102,8 @@ struct SharedAddress {
             isReady: await readiness.obstacle() == nil, isBarred: isBarred)
     }
 
-    /// Who is linked, and who has no link here and answers others all the same. Of one that was
-    /// killed its link ends first, and only then is it known that it does not answer.
+    /// The live neighbours. One without a link counts only after `settlingTime`, because a killed
+    /// server's link closes before the failure detector notices that it is dead.
     private mutating func present(_ neighbours: Neighbours) -> Set<NodeID> {
         let now = ContinuousClock.now
         unlinked = unlinked.filter { neighbours.alive.contains($0.key) }
@@ -130,7 +133,9 @@ struct SharedAddress {
                 .addressTaken, "Acquired the site's shared address",
                 metadata: ["address": "\(text)"])
         }
-        if looks < Self.tellings || looks.isMultiple(of: Self.seldom) { interface.announce() }
+        if looks < Self.burstPolls || looks.isMultiple(of: Self.announcePeriod) {
+            interface.announce()
+        }
         looks += 1
         return true
     }
@@ -147,11 +152,11 @@ struct SharedAddress {
         logger.log(
             .addressGiven, "Released the site's shared address",
             metadata: ["address": "\(text)"])
-        // Without this it goes a second later.
+        // If this fails, the address expires within a second.
         try? interface.drop()
     }
 
-    /// Says once what is wrong.
+    /// Logs a failure unless it repeats the previous one.
     private mutating func complain(_ why: String) {
         if complaint != why { logger.log(.addressFailed, "site.address: \(text): \(why)") }
         complaint = why

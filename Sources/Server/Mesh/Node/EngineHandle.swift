@@ -4,7 +4,7 @@ internal import MeshEngine
 internal import MeshReplication
 internal import Synchronization
 
-/// The way to the engine from any thread. `EngineLoop` reads what is sent here.
+/// The engine's thread-safe inbox, which `EngineLoop` drains.
 ///
 /// `LinkHandler` limits the peers' messages. Every other item is a response to the engine, a timer,
 /// or the query of a request that waits for it, so those are bounded too and none is dropped.
@@ -14,7 +14,7 @@ final class EngineHandle: Sendable {
         case snapshot(CheckedContinuation<NodeSnapshot, Never>)
         case purgeEvidence(CheckedContinuation<PurgeEvidence, Never>)
         case neighbours(CheckedContinuation<Neighbours, Never>)
-        /// The content worker and the partitions are due to get the current membership.
+        /// Asks the loop to pass the current membership to `ContentQueue` and `PartitionService`.
         case publishMembership
     }
 

@@ -6,7 +6,7 @@ internal import Synchronization
 final class Lifecycle: Sendable {
     /// How soon a new process has to replace this one.
     enum Urgency: Comparable {
-        /// Whoever has an enrol key could otherwise restart the whole mesh without end.
+        /// The delay keeps a holder of an enrol key from restarting the whole mesh continuously.
         case afterMinimumUptime
         case now
     }

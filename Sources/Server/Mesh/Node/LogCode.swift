@@ -3,9 +3,9 @@
 package import Logging
 internal import MeshEngine
 
-/// What a line of the log is about: a name that stays, whatever the words become, with its level.
+/// The stable code of a log message, whose wording may change. It also determines the level.
 ///
-/// `Logs.md` lists them.
+/// `Logs.md` lists the codes. In their names, "not kept" means that saving to disk failed.
 package enum LogCode: String, CaseIterable, Sendable {
     // Links and members.
     case linkUp = "link_up"
@@ -26,7 +26,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case addressGiven = "address_given"
     case addressFailed = "address_failed"
 
-    // Who belongs to the mesh.
+    // Keys, enrolment and revocation.
     case rootChanged = "root_changed"
     case rootNotKept = "root_not_kept"
     case secretChanged = "secret_changed"
@@ -44,7 +44,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case unlockCodeUsed = "unlock_code_used"
     case keySlotNotKept = "key_slot_not_kept"
 
-    // Records and their disk.
+    // Storage.
     case retentionFailed = "retention_failed"
     case expiryFailed = "expiry_failed"
     case diskFailed = "disk_failed"
@@ -84,7 +84,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case probeNotRun = "probe_not_run"
     case probeFailed = "probe_failed"
 
-    // Apps.
+    // The HTTP API.
     case certificateEnds = "certificate_ends"
     case certificateUnread = "certificate_unread"
     case certificateRenewed = "certificate_renewed"
@@ -93,16 +93,15 @@ package enum LogCode: String, CaseIterable, Sendable {
     case clientTimedOut = "client_timed_out"
     case operatorAction = "operator_action"
 
-    // The program.
+    // The process.
     case settingsRead = "settings_read"
     case settingsWrong = "settings_wrong"
 
-    /// The parts whose level can be set apart.
+    /// The subsystems whose log levels can be set separately.
     package enum Part: String, CaseIterable, Sendable {
         case links, trust, records, content, http, program
     }
 
-    /// What it is of.
     package var part: Part {
         switch self {
         case .linkUp, .linkEnded, .connectionFailed, .dialFailed, .seedWrong, .memberChanged,
@@ -136,7 +135,6 @@ package enum LogCode: String, CaseIterable, Sendable {
         }
     }
 
-    /// How much it matters.
     package var level: Logger.Level {
         switch self {
         case .connectionFailed, .dialFailed, .secretRefused, .approvalRefused: .debug
@@ -179,12 +177,11 @@ package enum LogCode: String, CaseIterable, Sendable {
         }
     }
 
-    /// Under which name a line carries its code.
+    /// The metadata key that holds the code.
     package static let field = "code"
 }
 
 extension Logger {
-    /// Writes a line that has a code.
     package func log(
         _ code: LogCode, _ message: @autoclosure () -> Logger.Message,
         metadata: @autoclosure () -> Logger.Metadata = [:]
@@ -196,7 +193,6 @@ extension Logger {
 }
 
 extension Notice {
-    /// Under which code the log has it.
     var code: LogCode {
         switch self {
         case .linkEnded: .linkEnded

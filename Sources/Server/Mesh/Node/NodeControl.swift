@@ -11,7 +11,7 @@ package struct NodeControl: Sendable {
     /// Returns once the engine has responded, so never if it is stuck.
     package func pingEngine() async { _ = await engine.neighbours() }
 
-    /// Why applications had better use another server; nil if this one is ready.
+    /// Why applications should use another server; nil if this one is ready.
     package func obstacle() async -> String? { await readiness.obstacle() }
 
     /// Starts an anti-entropy round with every peer.

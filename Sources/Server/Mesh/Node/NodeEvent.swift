@@ -8,7 +8,7 @@ internal import MeshLink
 internal import MeshMembership
 internal import Synchronization
 
-/// What a server drops, refuses or finds wrong outside its engine, for metrics.
+/// The drops, refusals and faults that occur outside the engine. The raw values are metric labels.
 package enum NodeEvent: String, CaseIterable, Sendable {
     case approvalRefused = "approval_refused"
     case backlogOverLimit = "backlog_over_limit"
@@ -40,7 +40,6 @@ package enum NodeEvent: String, CaseIterable, Sendable {
     case strangerOverLimit = "stranger_over_limit"
 }
 
-/// What a server counts outside its engine.
 final class NodeCounters: Sendable {
     private let events = Mutex(Counters<NodeEvent>())
     private let refusedBeacons = Mutex(Counters<BeaconRefusal>())
@@ -60,7 +59,7 @@ final class NodeCounters: Sendable {
 }
 
 extension NodeSnapshot {
-    /// All that `counters` could name, each with a count of zero.
+    /// Counter names with a count of zero, so that their metrics exist before the first event.
     package static let zeros = [
         Counters<NodeEvent>.zeros, Counters<ContentEvent>.zeros, EngineCounters.zeros,
         Counters<MembershipEvent>.zeros,

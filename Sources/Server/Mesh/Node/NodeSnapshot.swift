@@ -5,46 +5,43 @@ package import MeshDiscovery
 package import MeshEngine
 package import MeshMembership
 
-/// What the engine knew at one moment.
+/// A copy of the engine's state at one moment, for use on other threads.
 package struct NodeSnapshot: Sendable {
-    /// When, on the node's clock.
+    /// The time of the snapshot, on the node's monotonic clock.
     package var at = Instant(nanoseconds: 0)
     /// The linked peers.
     package var peers: [PeerStatus] = []
-    /// Those of them that leave a ping unanswered.
+    /// The linked peers whose response to a ping is overdue.
     package var overdue: Set<NodeID> = []
     /// Every other node of the mesh that is known, linked or not.
     package var members: [NodeID: Member] = [:]
-    /// What comparisons showed of every node that was linked since the start.
+    /// The results of anti-entropy with every node that has been linked since the start.
     package var exchanges: [NodeID: Exchange] = [:]
-    /// What servers say of themselves.
+    /// The health report that each server has gossiped.
     package var reports = ReportBook(now: Instant(nanoseconds: 0))
-    /// How far peers agree that their clocks are before this host's; nil where it is well.
+    /// How far the peers agree that their clocks are ahead of this host's; nil if it is accurate.
     package var clockError: Duration?
     /// This host's clock; nil before its first reading.
     package var clock: ClockReading?
     /// Whether another process runs with this node's key.
     package var hasTwin = false
-    /// Every address that was ever to be dialled.
+    /// The known addresses of peers, with the results of dialling them.
     package var addresses: [DialPlan.Target] = []
     /// The node that keeps this site's links to other sites; nil before the start.
     package var gateway: NodeID?
-    /// The node that has this one's name and place by a later ticket; nil for most.
+    /// The node that has replaced this one by joining under its name with a later ticket, if any.
     package var successor: NodeID?
-    /// Nodes that joined with one ticket.
+    /// Pairs of nodes that joined with the same ticket.
     package var doubles: [TicketDouble] = []
-    /// Boxes that called here and wait to be approved.
+    /// Servers that have contacted this one and await an operator's approval.
     package var waiting: [WaitingBox] = []
-    /// Servers that asked here for the key of their records, which an operator has to allow.
+    /// Servers whose request for their escrowed storage key awaits an operator's permission.
     package var locked: [LockedServer] = []
-    /// How many servers said that they keep the key of this one's records, and whether one of the
-    /// centre did; nil if those are not sealed.
+    /// How many servers have confirmed that they escrow this one's storage key, and whether one of
+    /// them is central; nil if the records are not encrypted.
     package var keepers: (count: Int, isWithCentre: Bool)?
-    /// What was counted.
     package var counters: [String: UInt64] = [:]
-    /// What discovery sent and heard.
     package var discovery = DiscoveryLog()
-    /// Whether the centre is reachable.
     package var centre = CentreReach.unknown
     /// This site's records that the centre has not confirmed; nil if they cannot be known.
     package var unsent: [Scope: PendingRecords]?
@@ -56,6 +53,6 @@ package struct NodeSnapshot: Sendable {
 package struct Neighbours: Sendable {
     /// Those that are linked with this one.
     package var linked: Set<NodeID> = []
-    /// Those that answer it, or others.
+    /// Those that the failure detector considers alive, directly or through other servers.
     package var alive: Set<NodeID> = []
 }

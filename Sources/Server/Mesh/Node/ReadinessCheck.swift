@@ -17,7 +17,7 @@ struct ReadinessCheck: Sendable {
     let engine: EngineHandle
     let clock: NodeClock
 
-    /// Why applications had better use another server; nil if this one is ready.
+    /// Why applications should use another server; nil if this one is ready.
     func obstacle() async -> String? {
         let store: Store = storage.store
         if store.revocations.isRevoked(store.fleet.certificate) {

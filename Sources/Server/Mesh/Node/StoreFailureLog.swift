@@ -10,7 +10,7 @@ final class StoreFailureLog: Sendable {
 
     private let counters: NodeCounters
     private let logger: Logger
-    /// The operations are literals in the source, which bounds this.
+    /// The keys are string literals, so this cannot grow without bound.
     private let lastLogged = Mutex<[String: ContinuousClock.Instant]>([:])
 
     init(counters: NodeCounters, logger: Logger) {

@@ -10,18 +10,17 @@ internal import MeshStore
 internal import MeshTrust
 
 extension PartitionService {
-    /// The partitions and their servers.
     package var directory: PartitionDirectory {
         PartitionDirectory(service: self, surveyor: surveyor)
     }
 }
 
-/// Describes the partitions, and finds servers in them. Every method reads the database.
+/// Lists the partitions (shards of the centre, each serving a hash range of sites), and finds
+/// servers in them. Every method reads the database.
 package struct PartitionDirectory: Sendable {
     /// The first wire version whose servers accept range grants.
     private static let wireVersion: UInt8 = 3
 
-    /// A server that a name refers to.
     package struct Match: Codable, Sendable {
         package let site: String
         package let isCentral: Bool

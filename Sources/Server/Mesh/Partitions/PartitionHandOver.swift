@@ -8,12 +8,14 @@ internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 
-/// Lets a central server leave once several others together hold what it holds.
+/// Lets a server of a sharded centre leave once other partitions (shards), its successors, together
+/// hold all of its data.
 ///
-/// Under load two digests are hardly ever equal, so the proof is by frontiers: each scope must have
-/// an heir whose logs are at least as long as they were here after the last site was sent away.
+/// Under load two digests are hardly ever equal, so log lengths are compared instead. Each scope
+/// needs a successor whose logs are at least as long as they were here after the last site was
+/// disconnected.
 struct PartitionHandOver {
-    /// For each of the two proofs. Both fit into the default timeout of `meshctl`.
+    /// The limit for each of the two waits. Both fit into the default timeout of `meshctl`.
     private static let timeout = Duration.seconds(20)
     private static let retryDelay = Duration.milliseconds(200)
     private static let itemsPerRequest = 256
@@ -22,10 +24,10 @@ struct PartitionHandOver {
     let engine: EngineHandle
     let service: PartitionService
 
-    /// - Returns: the names of the heirs' partitions.
+    /// - Returns: the names of the partitions that took over.
     func run() async throws -> [String] {
         let heirs = try heirs()
-        // While the heirs are still filling, sites and applications notice nothing.
+        // The first pass runs while this server still serves sites and applications.
         try await transferMembers(to: try await prove(heirs))
         store.refuseWrites(true)
         engine.post(.drain)
@@ -52,7 +54,7 @@ struct PartitionHandOver {
         range.isCovered(by: heirs.map(\.range))
     }
 
-    /// Waits until the heirs hold everything that is here now.
+    /// Waits until the successors hold everything that is here now.
     ///
     /// - Returns: those in this server's range that responded. They cover it.
     private func prove(_ heirs: [PartitionMap.Partition]) async throws -> [PartitionMap.Partition] {
@@ -70,7 +72,7 @@ struct PartitionHandOver {
             }
             guard ContinuousClock.now < deadline else { throw Self.failure(pending, results) }
             try await Task.sleep(for: Self.retryDelay)
-            // A log may have been summarised or cut by a revocation since, and then never arrives.
+            // A log that was since summarised, or truncated by a revocation, would never arrive.
             let current = Dictionary(
                 uniqueKeysWithValues: try ScopeFrontiers.all(in: store).map {
                     ($0.scope, $0.logs)
@@ -104,7 +106,7 @@ struct PartitionHandOver {
         )
     }
 
-    /// An heir learns of offline and former servers only this way, and takes over their keys.
+    /// Sends certificates and escrowed keys. Successors learn of absent servers only in this way.
     private func transferMembers(to heirs: [PartitionMap.Partition]) async throws {
         let known = try KnownNode.all(in: store)
         for heir in heirs {

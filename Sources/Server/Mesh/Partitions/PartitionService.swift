@@ -10,13 +10,14 @@ internal import Synchronization
 
 private final class PartitionState: Sendable {
     let relay = Relay()
-    /// As the engine saw them last.
+    /// The partition map and this site's gateway, as the engine last reported them.
     let view = Mutex<(map: PartitionMap, gateway: NodeID?)>((PartitionMap([:]) { _ in false }, nil))
     let isDivided = Atomic<Bool>(false)
     let handlers = Mutex<[String: @Sendable (RelayCall) async throws -> Void]>([:])
 }
 
-/// Calls from this central server to the partitions, and from them to it.
+/// Remote calls between partitions. A partition is a shard of the centre that serves a hash range
+/// of sites, not a network outage.
 package struct PartitionService: Sendable {
     /// How long `gather` waits for another partition.
     private static let timeout = Duration.seconds(5)

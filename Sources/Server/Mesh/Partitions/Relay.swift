@@ -7,12 +7,11 @@ internal import MeshTransport
 internal import MeshTrust
 internal import Synchronization
 
-/// Carries calls between central servers on their links, past the engine.
+/// Multiplexes remote calls between central servers over their links, bypassing the engine.
 final class Relay: Sendable {
-    /// Serves a call that names a site and a topic. The flag says that a neighbour made it.
+    /// Serves a call. It takes the target site, the topic, and whether the caller is of this site.
     typealias Acceptor = @Sendable (RelayCall, String, String, Bool) -> Task<Void, Never>
 
-    /// The most open calls on one link.
     static let callsMax = 256
 
     private struct Key: Hashable {

@@ -53,7 +53,7 @@ package final class RelayCall: Sendable {
         var (rest, credits) = (message[...], credits.makeAsyncIterator())
         repeat {
             guard await credits.next() != nil else {
-                // The peer's reason, if it gave one.
+                // This throws the peer's reason, if it gave one.
                 for try await _ in parts {}
                 throw RelayFailure("the call has ended")
             }
@@ -79,7 +79,7 @@ package final class RelayCall: Sendable {
         return nil
     }
 
-    /// The next message, which has to come.
+    /// Returns the next message, and throws if the call ends first.
     package func expect() async throws -> [UInt8] {
         guard let message = try await receive() else { throw RelayFailure("the call has ended") }
         return message
@@ -88,7 +88,6 @@ package final class RelayCall: Sendable {
     func close(failure: String) { transmit(.close(failure: String(failure.prefix(1000)))) }
 }
 
-/// Why a call to another central server failed.
 package struct RelayFailure: Error, CustomStringConvertible {
     package let description: String
 

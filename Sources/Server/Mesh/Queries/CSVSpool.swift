@@ -16,10 +16,10 @@ extension SpoolSpace {
     }
 }
 
-/// The complete result of a statement as CSV, on disk if it is large.
+/// The complete result of an SQL statement as CSV, on disk if it is large.
 ///
-/// CSV has no way to report an error after its first row. So the statement ends before the
-/// response begins, and a slow client holds neither a transaction nor a turn.
+/// CSV has no way to report an error after its first row. So the statement ends before the response
+/// begins, and a slow client holds neither a transaction nor an execution slot.
 package struct CSVSpool: RowSink, Sendable {
     private static let chunkSize = 128 << 10
 

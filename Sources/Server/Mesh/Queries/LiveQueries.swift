@@ -14,7 +14,7 @@ internal import Synchronization
 ///
 /// A result lasts as long as it has a subscriber, so the hub's limit bounds their number.
 final class LiveQueries: IndexObserver {
-    /// One client's share in a result.
+    /// One client's subscription to a shared result.
     final class Subscriber: Sendable {
         let subscription: ChangeSubscription
         let shared: SharedResult
@@ -41,7 +41,7 @@ final class LiveQueries: IndexObserver {
 
     /// After an update that affected no result, the writes of this period share the next one.
     private static let pause: Duration = .milliseconds(25)
-    /// Writes to other namespaces are passed over this often, so that no long backlog builds up.
+    /// The index catches up this often even on unobserved writes, so that no backlog builds up.
     private static let backlogMax: Duration = .seconds(2)
     /// A write to these can change what a query means.
     private static let definitions: Set<String> = [
@@ -51,7 +51,7 @@ final class LiveQueries: IndexObserver {
 
     private let hub: ChangeHub
     private let registry: Mutex<LiveRegistry> = Mutex(LiveRegistry())
-    /// The registry's namespaces have their own lock, so no write waits while a query is filed.
+    /// A copy of the registry's namespaces, so that writes never wait for the registry's lock.
     private let observed: Mutex<Set<String>> = Mutex([])
     private let updates = AsyncStream.makeStream(
         of: Void.self, bufferingPolicy: .bufferingNewest(1))
@@ -101,7 +101,7 @@ final class LiveQueries: IndexObserver {
     /// Keeps the index current until the task is cancelled. It runs on a reader thread.
     func update(_ index: FieldIndex) async {
         for await _ in updates.stream {
-            // Each subscriber meets a lasting error in its own run, which ends its stream.
+            // A persistent error recurs in each subscriber's own query, and ends its stream.
             do { try index.catchUp() } catch { invalidate { Array($0.entries.keys) } }
             if !hasWoken.exchange(false, ordering: .relaxed) {
                 try? await Task.sleep(for: Self.pause)

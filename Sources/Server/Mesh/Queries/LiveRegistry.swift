@@ -9,7 +9,8 @@ struct LiveRegistry: Sendable {
         var subscribers: Set<Int> = []
     }
 
-    /// `String` equates composed and decomposed letters, which match different records.
+    /// Compares queries by their bytes too, because `String` equates composed and decomposed
+    /// letters, which match different records.
     private struct Identity: Hashable {
         let query: Query
         let spelling: [UInt8]
@@ -31,7 +32,7 @@ struct LiveRegistry: Sendable {
         }
     }
 
-    /// An entry has the number of its first subscriber.
+    /// The key is the ID of the entry's first subscriber.
     private(set) var entries: [Int: Entry] = [:]
     private(set) var directories: [String: QueryDirectory] = [:]
     private var ids: [Identity: Int] = [:]

@@ -47,12 +47,12 @@ package enum QueryWriter {
         bytes += ",\"v\":\(meshAPIVersion)}".utf8
     }
 
-    /// Names an answer by all that it says, for `If-None-Match` and for who connects again.
+    /// Hashes an encoded result, for `If-None-Match` and for clients that reconnect.
     static func tag(of answer: [UInt8]) -> String {
         String(Blake2b.hash(answer).description.prefix(32))
     }
 
-    /// One record, for a line of a live answer too.
+    /// Appends one record. The events of a live query use the same encoding.
     static func record(
         _ hit: QueryAnswer.Hit, _ joined: [QueryAnswer.Hit], query: Query, bytes: inout [UInt8]
     ) {

@@ -40,7 +40,6 @@ package struct SQLStatements: Sendable {
         package var admit: @Sendable (Set<String>) throws -> Void = { _ in }
     }
 
-    /// What a statement has produced.
     package struct Outcome<Rows: Sendable>: Sendable {
         package let rows: Rows
         package let warnings: [FieldWarning]

@@ -6,8 +6,8 @@ internal import Synchronization
 
 /// The result of a live query, computed once for all of its subscribers.
 ///
-/// A run leaves `stale` before it reads, and the index reports a change after it commits. So either
-/// the run sees the change, or the report finds a result to invalidate.
+/// A run sets the state to `running` before it reads, and the index reports a change after it
+/// commits. So either the run sees the change, or the report finds a result to invalidate.
 final class SharedResult: Sendable {
     private enum Validity {
         case stale, running

@@ -30,7 +30,7 @@ package struct ConflictFinder: Sendable {
         for name in wanted { _ = try resolver.scope(of: name, site: site) }
         if let site, wanted.isEmpty { try resolver.requireHeld(site: site) }
         let start = try after.map(Self.start)
-        // Concurrent increments add up.
+        // Counters have no conflicts, because concurrent increments add up.
         let candidates = Set(
             try store.policies.all().filter { $0.policy.merge != .counter }.map(\.namespace))
         let scopes = try store.scopes().filter { scope in

@@ -7,7 +7,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Renders the discarded records of one incident and namespace as lines for `meshctl import`.
+/// Renders the records that a revocation or a fork discarded, as lines for `meshctl import`.
 struct DiscardExport: Sendable {
     private let store: Store
     /// The keys that are not rendered yet, in descending order.
@@ -35,7 +35,7 @@ struct DiscardExport: Sendable {
         }
     }
 
-    /// The result is small enough for one inquiry on a slow link, and empty at the end.
+    /// The result is small enough for one response on a slow link, and empty at the end.
     mutating func nextChunk() throws -> [UInt8] {
         let limit: Int = 16 << 10
         while buffer.count < limit, let (name, versions) = keys.popLast() {

@@ -19,7 +19,7 @@ public struct MeshRecord: Sendable {
     var position: FeedPosition
     /// In the change feed, the record whose arrival caused the change.
     package var cause: Dot?
-    /// In the change feed: `expired` or `erased` if that, and no client, has removed the key.
+    /// In the change feed, `expired` or `erased` if the key was removed for that reason.
     public private(set) var removal: String?
     /// When the key expires by its writer's clock, in RFC 3339; nil if it is permanent.
     public private(set) var expires: String?
@@ -57,7 +57,7 @@ public struct MeshRecord: Sendable {
     public var site: String? { if case .site(let name) = scope.audience { name } else { nil } }
     /// The key.
     public var key: String { recordKey.description }
-    /// The value as it was written; empty for a deletion.
+    /// The value as it was written; empty for a tombstone.
     public var body: [UInt8] { stored?.record.body ?? [] }
     /// The media type that the writer gave.
     public var contentType: String { stored?.record.contentType ?? "" }

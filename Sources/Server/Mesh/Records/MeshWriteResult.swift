@@ -50,7 +50,7 @@ public struct Acknowledgement: Sendable {
 
     /// The level that was required.
     public let level: Level
-    /// False if the wait ended first. The write still stands, and replication continues.
+    /// False if the wait ended first. The write remains stored, and replication continues.
     public let isReached: Bool
     /// The servers that are known to have stored the write, this node first.
     public let servers: [Server]

@@ -12,7 +12,6 @@ internal import MeshTrust
 /// Lists, defines and exports namespaces. The methods read the database, so call them on the
 /// store's reader threads.
 package struct Namespaces: Sendable {
-    /// Takes one line of an export.
     package typealias LineWriter = ([UInt8]) async throws -> Void
 
     let store: Store

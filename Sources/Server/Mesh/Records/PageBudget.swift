@@ -7,7 +7,6 @@ internal import MeshRules
 struct PageBudget {
     private var remaining = 1 << 20
 
-    /// Whether the page must end.
     var isSpent: Bool { remaining <= 0 }
 
     /// Counts a value. A control character counts as the six bytes of its JSON escape.

@@ -7,7 +7,8 @@ internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
 
-/// Refuses a new policy that would hide or strand records in any partition. It reads the database.
+/// Refuses a new namespace policy that would make existing records invisible or unwritable in any
+/// partition (shard) of the centre. It reads the database.
 struct PolicyReview: Sendable {
     let partitions: PartitionService
 

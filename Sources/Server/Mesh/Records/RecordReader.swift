@@ -8,17 +8,16 @@ internal import MeshStore
 
 /// Reads records for a client. Every method may read the database.
 package struct RecordReader: Sendable {
-    /// The sizes that a page may have.
     package static let pageSizes = 1...1000
 
-    /// All live versions of a key, including deletions.
+    /// All live versions of a key, including tombstones.
     package struct Versions: Sendable {
         package let scope: Scope
         /// Identifies the state of the key; nil if the key is unknown.
         package let tag: String?
         /// The visible version comes first.
         package let records: [MeshRecord]
-        /// Tells whether the key is unchanged since, if the read asked for that.
+        /// Reports whether the key is still unchanged. It is set only for a read with `watches`.
         package var isCurrent: (@Sendable () -> Bool)?
 
         package var value: MeshRecord? { records.first.flatMap { $0.isDeleted ? nil : $0 } }

@@ -22,7 +22,7 @@ package final class PreparedWrite: Sendable {
         (self.request, self.requirement, self.order) = (request, requirement, order)
     }
 
-    /// Returns a write that only this generation may store.
+    /// Returns a write that fails if the server has since begun another writer generation.
     func pinned(to author: Author) -> PreparedWrite {
         var request: WriteRequest = request
         request.author = author
@@ -32,7 +32,6 @@ package final class PreparedWrite: Sendable {
 
 /// The one path by which applications write, whether over HTTP or in this process.
 package struct RecordWriter: Sendable {
-    /// The most writes in one batch.
     package static let batchWritesMax = RuleLimits.batchWrites
     private static let batchNamespacesMax = 16
 
@@ -194,7 +193,7 @@ package struct RecordWriter: Sendable {
         return try result.get()
     }
 
-    /// Names the cause of a refusal that has several. It reads on the store's reader threads.
+    /// Refines an error that can have several causes. It reads on the store's reader threads.
     private static func explain(
         _ error: any Error, in store: Store, done: @escaping @Sendable (MeshError) -> Void
     ) {

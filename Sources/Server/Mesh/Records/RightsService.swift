@@ -8,6 +8,9 @@ internal import MeshStore
 internal import MeshTrust
 
 /// Shows who holds the rights to bounded counters, and releases those of a dead server.
+///
+/// A server's rights are its share of a counter, such as stock: the amount that it may subtract
+/// without coordination, so that the total never falls below the floor of zero.
 public struct RightsService: Sendable {
     /// The search for stranded rights ends after about this many counters.
     static let examinedMax: Int = 10_000
@@ -36,7 +39,8 @@ public struct RightsService: Sendable {
     @discardableResult
     public func release(_ server: String) async throws(MeshError) -> SiteRightsView {
         try await store.readers.perform {
-            // Two servers that died in turn would otherwise both be released, and have no heir.
+            // This server reclaims its own rights. Otherwise two servers that died in turn would
+            // both be released, and nobody could use their shares.
             let request: WriteRequest = try store.rights.request(
                 releasing: [try unreachableNeighbour(server)], restoring: [store.author.node])
             _ = try await store.write(request)

@@ -6,7 +6,8 @@ internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
 
-/// Finds the scope that a namespace and a site refer to.
+/// Maps a namespace and a site to a scope, the unit of replication: the namespace's records for one
+/// site, one group or the whole mesh.
 struct ScopeResolver {
     let store: Store
 

@@ -9,7 +9,8 @@ internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 
-/// Hosts `Expirer`, `Purger` and `ErasureJob`. Each needs a task of its own on the reader threads.
+/// Runs the background jobs that remove records: TTL expiry, retention and erasure. Each needs a
+/// task of its own on the reader threads.
 struct RemovalJobs: Sendable {
     private static let interval: Duration = .seconds(1)
     /// How often a server with expiry timers asks whether its clock has been confirmed.
@@ -51,7 +52,7 @@ struct RemovalJobs: Sendable {
         store.attempt(Self.saving) { try expirer.saveProgress(isStopping: true) }
     }
 
-    /// Works for one interval at most, so that the engine's evidence stays fresh.
+    /// Works for one interval at most, so that the snapshot of the engine stays fresh.
     private func runRound(_ expirer: inout Expirer) async throws {
         let snapshot: NodeSnapshot = await engine.snapshot()
         // A node that stops has an empty snapshot.

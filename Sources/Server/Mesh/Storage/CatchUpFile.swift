@@ -4,7 +4,7 @@ internal import FoundationEssentials
 internal import MeshRuntime
 internal import MeshStore
 
-/// The catch-up marker in the data directory.
+/// A file whose presence records, across restarts, that the server has yet to catch up with peers.
 struct CatchUpFile: CatchUpMarker {
     private let path: String
 

@@ -13,7 +13,7 @@ final class SpoolSpace: Sendable {
     private let refusal: MeshError
     private let used = Mutex(0)
 
-    /// - Parameter reserve: These free bytes do not count as free.
+    /// - Parameter reserve: the bytes of free space that are left to other uses.
     init(directory: String, subject: String, bytesMax: Int, reserve: Int, refusal: MeshError) {
         (self.directory, self.subject, self.refusal) = (directory, subject, refusal)
         (self.bytesMax, self.reserve) = (bytesMax, reserve)
@@ -52,7 +52,7 @@ final class SpoolFile: Sendable {
         let descriptor = mkstemp(&path)
         guard descriptor >= 0 else { throw space.failure() }
         unlink(path)
-        // A reload executes the program again.
+        // A reload calls `exec`, which must not inherit the file.
         _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
         (self.descriptor, self.space) = (descriptor, space)
     }

@@ -4,7 +4,7 @@ internal import FoundationEssentials
 internal import MeshBasics
 internal import MeshHealth
 
-/// The file that lists the latest starts since an orderly stop.
+/// A file that lists the latest starts since an orderly stop, in order to detect a crash loop.
 ///
 /// It is never synced, because a lost entry only delays a warning.
 struct StartLog {

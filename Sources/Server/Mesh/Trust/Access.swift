@@ -11,7 +11,6 @@ package enum Access: Sendable, Equatable {
     case local
     /// An application with a token.
     case token(AppToken)
-    /// An unauthenticated client.
     case nobody
 
     /// Separates the idempotency keys and the quotas of different clients.
@@ -68,7 +67,6 @@ extension MeshError {
         )
     }
 
-    /// The client's token lacks a grant.
     static func denied(_ action: String, needs grant: String) -> MeshError {
         MeshError(.forbidden, "the token does not allow \(action); use one with the grant \(grant)")
     }

@@ -92,7 +92,7 @@ struct IdentityUpdater: Sendable {
         }
     }
 
-    /// Saves where a locked start can ask for its key, in the background.
+    /// Saves, in the background, the address of a server that escrows this one's storage key.
     func save(escrowAddress address: Address) {
         write {
             storage.store.attempt("save the address of a key holder") {

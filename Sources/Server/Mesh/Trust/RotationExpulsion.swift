@@ -4,7 +4,7 @@ internal import MeshCore
 internal import MeshStore
 internal import MeshTrust
 
-/// Describes a server that a rotation of the enrol key has left out.
+/// Describes a server whose certificate was left out when the key that enrols servers was rotated.
 ///
 /// The store treats it as revoked, but it can be readmitted with the writes on its disk.
 struct RotationExpulsion: CustomStringConvertible {

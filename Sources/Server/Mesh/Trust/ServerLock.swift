@@ -7,7 +7,10 @@ internal import MeshIdentity
 internal import MeshTrust
 internal import Synchronization
 
-/// Shows a locked server's challenge, and exchanges a one-time code for its storage key.
+/// The state of an encrypted server that has started without its storage key.
+///
+/// The key comes from a peer that holds it in escrow, or from a one-time code, which an operator
+/// obtains for the challenge that this server shows.
 package final class ServerLock: Sendable {
     private enum State {
         case awaitingCode(KeySlot)
@@ -22,7 +25,7 @@ package final class ServerLock: Sendable {
     /// Serialises changes of the state with their writes, so that readers never wait for the disk.
     private let changes: Mutex<Void> = Mutex(())
 
-    /// - Parameter keyID: nil for a new server, whose key no keeper has confirmed.
+    /// - Parameter keyID: nil for a new server, whose key no peer has escrowed yet.
     init(_ directory: DataDirectory, keyID: Digest?, logger: Logger) throws {
         let own: Certificate = try directory.identity().certificate
         let file = KeySlotFile(directory, node: own.node)
@@ -75,7 +78,7 @@ package final class ServerLock: Sendable {
         }
     }
 
-    /// Takes the key from a keeper or from the previous process, and cancels any issued code.
+    /// Takes the key from a peer or from the previous process, and cancels any issued code.
     func open(key: Bytes32) {
         changes.withLock { _ in
             guard self.key == nil else { return }

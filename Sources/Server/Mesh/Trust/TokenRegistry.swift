@@ -13,7 +13,7 @@ package struct TokenRegistry: Sendable {
     let store: Store
     let clock: NodeClock
 
-    /// Take it before the lookups that it is to cover. Does no I/O.
+    /// Detects later changes of access. Take it before the lookups that it covers. Does no I/O.
     package var stamp: AccessStamp? { AccessStamp(store) }
 
     /// The valid token that has this secret, if any.
@@ -30,7 +30,6 @@ package struct TokenRegistry: Sendable {
         return token
     }
 
-    /// Finds out who has presented a secret that was refused.
     package func refusal(of secret: String) throws -> (
         caller: ClientMonitor.Caller, hasExpired: Bool
     ) {

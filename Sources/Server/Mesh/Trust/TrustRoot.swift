@@ -6,7 +6,8 @@ internal import MeshIdentity
 internal import MeshStore
 internal import MeshTrust
 
-/// The root document and the mesh secret. A change of either restarts the node.
+/// Reads and replaces the root document, which lists the mesh's signing keys, and the mesh secret,
+/// the pre-shared key of links. A change of either restarts the node.
 package struct TrustRoot: Sendable {
     let identity: DataDirectory.Identity
     let updater: IdentityUpdater

@@ -14,23 +14,24 @@ internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// The key of a server's sealed records, once another server has given it.
+/// The key that encrypts a server's records at rest.
 public struct UnlockedKey: Sendable {
     let seal: StorageSeal
 
     init(_ key: Bytes32) { seal = StorageSeal(key) }
 
-    /// A key that was handed over in memory.
+    /// Restores a key from `bytes`; nil unless there are 32 of them.
     public init?(_ bytes: [UInt8]) {
         guard let key = Bytes32(bytes) else { return nil }
         self.init(key)
     }
 
-    /// The key's bytes, to hand them over in memory to the process that comes next.
+    /// The raw key, for passing to the next process in memory at a restart.
     public var bytes: [UInt8] { seal.key.array }
 }
 
-/// Finds the key of sealed records before the server serves: the shell around `KeySearch`.
+/// Fetches an encrypted server's storage key from the peers that hold it in escrow, before the
+/// server starts. It performs the network I/O for the state machine `KeySearch`.
 public final class Unlocking: Sendable {
     private enum Item: Sendable {
         case up(LinkID, Certificate)
@@ -41,10 +42,9 @@ public final class Unlocking: Sendable {
         case anew
     }
 
-    /// How a search ended.
     private enum Outcome {
         case found(Bytes32)
-        /// By another root document, or with an approved certificate, all is judged anew.
+        /// The root document or the certificate has changed, so all links must be verified again.
         case anew
     }
 
@@ -60,13 +60,13 @@ public final class Unlocking: Sendable {
 
     /// Finds the key of a data directory's records.
     ///
-    /// Waits for as long as nobody has the key: nothing of the records can be read without it.
+    /// It waits indefinitely for a peer that has the key, because no record is readable without it.
     ///
     /// - Parameters:
-    ///   - known: a key that the process before has handed over.
-    ///   - waits: is called where the key has to come from another server.
-    /// - Returns: nil where records are not sealed.
-    /// - Throws: why the directory cannot be used.
+    ///   - known: a key that the previous process has passed on.
+    ///   - waits: called if the key has to come from another server.
+    /// - Returns: nil if the records are not encrypted.
+    /// - Throws: if the directory cannot be used.
     public static func key(
         _ configuration: MeshConfiguration, known: UnlockedKey? = nil, logger: Logger,
         waits: @escaping @Sendable () -> Void
@@ -77,8 +77,8 @@ public final class Unlocking: Sendable {
 
     /// Finds the key, and also accepts a one-time code.
     ///
-    /// - Parameter whileLocked: offers the lock to people. It runs while this process has the data
-    ///   directory to itself, and is cancelled and awaited once the search ends.
+    /// - Parameter whileLocked: lets an operator enter a code. It runs while this process has the
+    ///   data directory to itself, and is cancelled and awaited once the search ends.
     package static func key(
         _ configuration: MeshConfiguration, known: UnlockedKey?, logger: Logger,
         waits: @escaping @Sendable () -> Void,
@@ -122,7 +122,7 @@ public final class Unlocking: Sendable {
         await offering.value
         try? await unlocking.group.shutdownGracefully()
         let key = try result.get()
-        // Only now: a key that nobody else keeps would be lost with the process.
+        // A new key is adopted only once a peer escrows it, or it would be lost with the process.
         if case .keeper = want {
             try directory.write(sealing: .under(StorageSeal.name(of: key)))
         }
@@ -183,7 +183,7 @@ public final class Unlocking: Sendable {
         return outcome
     }
 
-    /// An operator has approved this server: links stand by that from now on.
+    /// Saves the certificate that an operator has approved, and restarts the search with it.
     private func take(
         _ card: Certificate, _ identity: DataDirectory.Identity,
         feed: AsyncStream<Item>.Continuation
@@ -270,7 +270,7 @@ public final class Unlocking: Sendable {
             addresses: AddressStorage(initial: AddressFile(directory, logger: logger).load()))
     }
 
-    /// Hears where servers of the mesh are; sends nothing.
+    /// Listens for the beacons of other servers, and sends none.
     private func beaconPort(
         _ identity: DataDirectory.Identity, _ feed: AsyncStream<Item>.Continuation
     ) -> BeaconPort {

@@ -9,7 +9,7 @@ internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
 
-/// Finds out what the subject of `why` names, and diagnoses it.
+/// Serves `meshctl why`: diagnoses a server, scope, namespace, address or connector by its name.
 struct WhyService {
     let store: Store
     let survey: HealthSurvey
@@ -47,7 +47,7 @@ struct WhyService {
         )
     }
 
-    /// At a site, a short name means the server that is listed there.
+    /// Prefers the servers that this one observes, so a short name at a site means its own server.
     private func server(named name: String) throws -> FleetSurvey.Server? {
         let all = FleetService.servers(named: name, survey.fleet)
         let observed = all.filter { survey.assessment.facts.observes($0.facts) }

@@ -6,26 +6,26 @@ internal import MeshStore
 
 /// A key's value, as a program that embeds a node reads it.
 public struct MeshValue: Sendable {
-    /// What was written, as it came.
+    /// The bytes exactly as they were written.
     public let body: [UInt8]
     /// The media type that the writer gave.
     public let contentType: String
-    /// Names the key's state, for a write on condition.
+    /// Identifies the key's state, for a conditional write.
     public let version: String
-    /// Values that were written at the same time and live beside this one.
+    /// The number of other values that were written concurrently with this one.
     public let siblings: Int
 }
 
 /// Shorthands for `records`.
 ///
-/// A namespace whose audience is a site means this node's site unless another is named.
+/// In a namespace that has records per site, a `site` of nil means this node's site.
 extension MeshNode {
-    /// Writes a value; returns when it is durable here, and goes to peers at once.
+    /// Writes a value, and returns once it is durable on this node. Replication starts at once.
     ///
     /// - Parameters:
     ///   - body: at most 64 KiB.
-    ///   - key: 1 to 512 bytes, components between slashes.
-    ///   - version: the state that the writer saw; nil writes on any.
+    ///   - key: 1 to 512 bytes, with slashes between its components.
+    ///   - version: the version that the key must have; nil for an unconditional write.
     /// - Returns: the key's new version.
     @discardableResult
     public func put(
@@ -37,7 +37,7 @@ extension MeshNode {
         return try await writeLocally(write, site: site, ifVersion: version)
     }
 
-    /// Deletes a key; the deletion stays as evidence that it was.
+    /// Deletes a key by writing a tombstone.
     public func delete(
         _ key: String, in namespace: String, site: String? = nil,
         ifVersion version: String? = nil

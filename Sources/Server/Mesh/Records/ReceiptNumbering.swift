@@ -5,14 +5,14 @@ internal import MeshCore
 internal import MeshReplication
 
 extension MeshWrite {
-    /// The same write with a `series`.
+    /// The same write, which also takes the next receipt number of `series`.
     public func numbered(in series: String) -> MeshWrite {
         var write = self
         write.series = series
         return write
     }
 
-    /// What the series adds to the request's hash, so that another series makes another request.
+    /// The series' part of the idempotency hash, so that a retry cannot change the series.
     var seriesFingerprint: String { series.map { "[\($0)]" } ?? "" }
 
     func validatedSeries() throws(MeshError) -> String? {

@@ -10,7 +10,7 @@ internal import Synchronization
 /// How long the logs of one scope are.
 struct ScopeFrontiers: Codable, Sendable {
     let scope: String
-    /// By `NODE.LIFE`.
+    /// The last sequence number of each log, by `NODE.GENERATION`.
     private(set) var logs: [String: UInt64]
 
     /// Reads the database.
@@ -34,7 +34,8 @@ struct ScopeFrontiers: Codable, Sendable {
     }
 }
 
-/// What a central server knows of one member. Bytes are hexadecimal.
+/// What a central server knows of one member, in hexadecimal. `farewell` is the member's signed
+/// statement that it has left the mesh.
 struct MemberRecord: Codable, Sendable {
     let certificates: [String]
     let farewell: String?
@@ -48,7 +49,7 @@ struct MemberRecord: Codable, Sendable {
     }
 }
 
-/// The other end of `PartitionHandOver`.
+/// Takes over from a central server that is leaving: responds to its `PartitionHandOver`.
 struct PartitionHeir: Sendable {
     let store: Store
     let engine: EngineHandle
@@ -91,7 +92,7 @@ struct PartitionHeir: Sendable {
         return known.count
     }
 
-    /// Of two servers that leave together, each could rely on the other.
+    /// Otherwise two servers that leave together could each rely on the other, and lose data.
     private func requireStaying() throws {
         guard departure.isStaying else { throw RelayFailure("its server is leaving too") }
     }

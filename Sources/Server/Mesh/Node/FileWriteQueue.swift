@@ -3,15 +3,14 @@
 internal import Dispatch
 internal import Synchronization
 
-/// Writes small files in order, so that the engine's thread waits for no disk.
+/// Writes small files on a serial queue, so that the engine's thread never waits for the disk.
 final class FileLane: Sendable {
-    /// Most pieces of work that wait.
     private static let waitingMax = 256
 
     private let queue = DispatchQueue(label: "mesh.files")
     private let waiting = Mutex(0)
 
-    /// - Returns: false where too much waits, and the work is dropped.
+    /// - Returns: false if the queue is full, in which case the work is dropped.
     func add(_ work: @escaping @Sendable () -> Void) -> Bool {
         waiting.withLock { count in
             guard count < Self.waitingMax else { return false }

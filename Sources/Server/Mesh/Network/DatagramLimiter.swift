@@ -2,7 +2,7 @@
 
 internal import MeshCore
 
-/// How many datagrams are looked at in a second: the rest are dropped before any arithmetic.
+/// A token bucket that holds one second's worth. It drops floods before they cost any cryptography.
 struct Budget {
     private let perSecond: Double
     private var tokens: Double

@@ -3,7 +3,8 @@
 internal import MeshReplication
 internal import MeshStore
 
-/// Tells whether the decisions on access that were made after its creation still stand.
+/// Validates cached authorisation decisions. It detects whether tokens or policies have changed
+/// since it was created.
 package struct AccessStamp: Sendable {
     private let store: Store
     private let validity: Validity

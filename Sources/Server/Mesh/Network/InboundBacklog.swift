@@ -2,24 +2,18 @@
 
 internal import MeshEngine
 
-/// Messages of links that wait to be taken: one budget for all, and a limit for each link, so that
-/// none can fill the memory, and neither can many together.
+/// Limits the memory of received messages that await processing, per link and in total.
 struct Backlog {
-    /// Most messages of one link.
     static let messagesMax = 4096
-    /// Most bytes of one link.
     static let bytesMax = 16 << 20
-    /// Bytes of all links, beyond which one may have no more than `bytesLeast`: more than honest
-    /// peers together have on their way.
+    /// Above this total, which honest peers never reach, a link is limited to `crowdedBytesMax`.
     static let bytesOfAll = 192 << 20
     static let bytesLeast = 1 << 20
 
     private var links: [LinkID: (messages: Int, bytes: Int)] = [:]
     private var bytes = 0
 
-    /// Notes a message that waits.
-    ///
-    /// - Returns: false where there is no room; then it does not wait, and its link ends.
+    /// - Returns: false if the message exceeds a limit. The caller must then close the link.
     mutating func add(_ byteCount: Int, of id: LinkID) -> Bool {
         let link = links[id] ?? (0, 0)
         let isCrowded = bytes + byteCount > Self.bytesOfAll
@@ -31,7 +25,6 @@ struct Backlog {
         return true
     }
 
-    /// A message that waited was taken.
     mutating func take(_ byteCount: Int, of id: LinkID) {
         guard let link = links[id] else { return }
         bytes -= byteCount

@@ -13,13 +13,12 @@ internal import MeshTransport
 internal import MeshTrust
 internal import Synchronization
 
-/// The serial queue for all content work, so that hashing and file I/O delay neither links nor
-/// records.
+/// The serial queue for all work on content (published releases of files), so that hashing and file
+/// I/O delay neither links nor records.
 ///
 /// It passes the node's events to `ContentWorker`, and performs the effects that finish later:
 /// sending messages, writing records and running the probe.
 final class ContentLane: Sendable {
-    /// What the lane needs from the node.
     struct Surroundings: Sendable {
         let connection: @Sendable (UInt64) -> LinkConnection?
         let now: @Sendable () -> Instant
@@ -45,7 +44,7 @@ final class ContentLane: Sendable {
 
     let store: Store
     let verifier = FileVerifier()
-    /// The files that requests found damaged, until the queue gets to them.
+    /// The files that requests found corrupt, until the queue starts their repair.
     private let suspects = Mutex<[Digest: Set<Int>]>([:])
     /// Keeps ticks from piling up behind a stalled disk.
     private let isTickQueued = Atomic<Bool>(false)
@@ -80,7 +79,6 @@ final class ContentLane: Sendable {
                 report: store.report(operation:error:)))
     }
 
-    /// The release that each channel serves now.
     var served: [String: ServedChannel] { snapshot.withLock { $0.served } }
     var servedValidity: Validity { snapshot.withLock { $0.servedValidity } }
 
@@ -140,7 +138,7 @@ final class ContentLane: Sendable {
             exchangeEvents: worker.exchange.counters, farBytes: worker.exchange.farBytes,
             nearBytes: worker.exchange.nearBytes, isBusy: worker.isBusy,
             downloads: worker.exchange.downloads.filter { worker.uploads[$0.key] == nil })
-        // Before any probe starts, because a probe may request the new release over HTTP.
+        // This comes before any probe starts, because a probe may request the release over HTTP.
         snapshot.withLock { current in
             if current.servedValidity !== next.servedValidity { current.servedValidity.end() }
             current = next
@@ -248,7 +246,7 @@ final class ContentLane: Sendable {
         }
     }
 
-    /// A request found a file damaged.
+    /// Queues the repair of a file that a request found corrupt.
     func suspect(file: Int, of manifest: Digest) {
         let isFirst = suspects.withLock { suspects in
             defer { suspects[manifest, default: []].insert(file) }
@@ -264,7 +262,7 @@ final class ContentLane: Sendable {
     /// The worker takes the reading over on its next tick.
     func setClock(_ reading: ClockReading) { clockReading.withLock { $0 = reading } }
 
-    /// Groups have changed.
+    /// Applies a change in the groups that sites belong to.
     func regroup() {
         perform { worker in
             worker.exchange.regroup(by: self.store.fleet.state)
@@ -283,7 +281,7 @@ final class ContentLane: Sendable {
         }
     }
 
-    /// The store has new records. Application writes cost the lane nothing.
+    /// Reads new system records from the change feed. Application writes queue no work.
     func changed(_ news: FeedNews) {
         guard news.touchesMesh, self.news.withLock({ $0.add(news) }) else { return }
         perform { worker in

@@ -9,7 +9,7 @@ internal import MeshRuntime
 internal import MeshStore
 package import MeshTrust
 
-/// Servers that wait for an operator: for approval, or for the key of their encrypted records.
+/// Handles servers that wait for an operator to approve them, or to release their storage key.
 ///
 /// Every method may read the database.
 package struct EnrolmentDesk: Sendable {
@@ -56,7 +56,6 @@ package struct EnrolmentDesk: Sendable {
             })
     }
 
-    /// All certificates of one server.
     package func certificates(of server: Certificate) throws -> CertificatesView {
         CertificatesView(
             node: server.ticket.node, id: server.node.description, site: server.ticket.site,

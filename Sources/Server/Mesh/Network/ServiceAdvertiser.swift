@@ -8,12 +8,12 @@ internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// Tells apps on this server's segments where its API is, by DNS-SD.
+/// Advertises this server's HTTP API to applications on the LAN, by DNS-SD over multicast DNS.
 package final class ServiceOffer: Sendable {
     private let own: Certificate
     private let interfaces: [String]?
     private let clock: NodeClock
-    /// Not the node's loop: on a reload that ends first, and closing a port on it never completes.
+    /// The node's own loop stops first on a reload, and closing a port on it would then hang.
     private let loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()
     /// By interface, because each may announce only its own addresses (RFC 6762, §6.2).
     private let responders = Mutex<[String: ServiceResponder]>([:])
@@ -21,17 +21,16 @@ package final class ServiceOffer: Sendable {
     /// Limits unicast replies. The responders limit multicast ones.
     private let budget = Mutex(Budget(perSecond: 20))
 
-    /// The name under which a node's host is found.
+    /// The server's multicast DNS host name.
     package static func host(of server: Certificate) -> String {
         ServiceResponder.host(of: server.node)
     }
 
-    /// Offers nothing yet.
     init(own: Certificate, interfaces: [String]?, clock: NodeClock) {
         (self.own, self.interfaces, self.clock) = (own, interfaces, clock)
     }
 
-    /// Offers the API at a port and addresses from now on, where they are others than before.
+    /// Starts or updates the advertisement. Unchanged values are not announced again.
     package func offer(
         port number: UInt16, at addresses: [IPAddress], isEncrypted: Bool
     ) async {
@@ -46,7 +45,7 @@ package final class ServiceOffer: Sendable {
             })
     }
 
-    /// Takes the offer back, and closes.
+    /// Withdraws the advertisement and closes the socket.
     package func end() async {
         announce([:])
         await port.withLock { $0 }?.close()
@@ -97,7 +96,7 @@ package final class ServiceOffer: Sendable {
     }
 
     private func heard(_ arrival: BeaconPort.Arrival) {
-        // Only neighbours are answered, so that nobody far away is sent what he did not ask for.
+        // Only hosts on an attached network get a response, which prevents reflection attacks.
         guard DNSQuery.isQuestion(arrival.bytes), let from = arrival.source.port,
             let interface = arrival.interface.map(Self.interface(labelled:))
         else { return }
