@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# A central server and a site server. Copy this file to an empty folder and follow Sources/Documentation/Start/Containers.md.
+# A central server and a site server. Copy this file to an empty folder and follow Sources/Documentation/Deploy/Containers.md.
 x-server: &server
   image: localhost/holdfast
   restart: unless-stopped

@@ -2,26 +2,26 @@
 # 'meshd --check' validates this file, 'systemctl reload holdfast' applies it, and 'man meshd' lists every setting.
 
 #mesh:
-#  listen: 0.0.0.0:7374          # links of other servers; open it between sites and the centre
-#  seeds: []                     # servers elsewhere, besides those of the ticket: [centre.example:7374]
-#  compression: true             # on links to other sites
+#  listen: 0.0.0.0:7374          # Other servers connect here. Open it at the centre and within each site.
+#  seeds: []                     # Addresses to dial besides those in the ticket, such as [centre.example:7374].
+#  compression: true             # Compress traffic to other sites.
 
 #discovery:
-#  enabled: true                 # finds the neighbours by multicast, UDP 7375
-#  interfaces: []                # all that are up
+#  enabled: true                 # Find the site's other servers by multicast, on UDP 7375.
+#  interfaces: []                # By default, every interface that is up.
 
 #http:
-#  listen: 127.0.0.1:7373        # apps of this host; for tills on other hosts 0.0.0.0:7373, and one of the next two
-#  plaintext: false
+#  listen: 127.0.0.1:7373        # To serve clients on other hosts, use 0.0.0.0:7373 and set tls or plaintext.
+#  plaintext: false              # Without TLS, anyone on the network can read the tokens.
 #  tls: {certificate: /etc/mesh/site.crt, key: /etc/mesh/site.key}
 
 #content:
-#  rate: 0                       # KiB/s from other sites; 0 is unlimited
-#  hours: 22:00-06:00            # when to download; default: at any time
+#  rate: 0                       # Limit downloads of releases from other sites, in KiB/s. 0 is unlimited.
+#  hours: 22:00-06:00            # Download them only during these hours. By default, at any time.
 
 #log:
 #  level: info
-#  parts: []                     # levels of parts: [links=debug, content=warning]
+#  parts: []                     # Levels for single components, such as [links=debug, content=warning].
 
 #metrics:
-#  listen: none                  # 0.0.0.0:7376 lets Prometheus read /metrics without a token
+#  listen: none                  # With 0.0.0.0:7376, Prometheus can read /metrics without a token.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The assessment of one server. `Health.md` in the manual describes the checks.
+/// The assessment of one server. `Issues.md` in the manual describes the checks.
 public struct HealthView: Codable, Sendable, Equatable {
     /// `ok`, `unknown` or `issues`: the worst state of its checks.
     public var state: StableWord<HealthView>

@@ -5,7 +5,7 @@ package import MeshContent
 /// The state of one server in a content channel (a series of file releases that roll out in
 /// stages), compared with the release that it should serve.
 package struct ChannelHealth: Sendable {
-    /// Raw values are part of the API. `Documentation/Operations/Health.md` explains them.
+    /// Raw values are part of the API. `Documentation/Reference/Issues.md` explains them.
     package enum State: String, Sendable {
         case current, scheduled, updating, held, unknown, behind, failed
 

@@ -4,7 +4,7 @@ package import MeshMembership
 
 /// One finding about a server, an address, an interface or a scope. It contains no prose.
 ///
-/// `Documentation/Operations/Health.md` lists the codes with their parameters.
+/// `Documentation/Reference/Issues.md` lists the codes with their parameters.
 package struct HealthIssue: Hashable, Sendable {
     /// The kind of finding. Raw values are part of the API.
     package enum Code: String, CaseIterable, Sendable {

@@ -23,7 +23,7 @@ import Testing
 
     @Test func `is documented for every code and parameter`() throws {
         let path = URL(filePath: #filePath).deletingLastPathComponent()
-            .appending(path: "../../../Sources/Documentation/Operations/Health.md")
+            .appending(path: "../../../Sources/Documentation/Reference/Issues.md")
         let manual = try String(contentsOf: path, encoding: .utf8)
         let names =
             HealthIssue.Code.allCases.map(\.rawValue)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Follows Sources/Documentation/Start/Containers.md with the image's entry point as PID 1 in a chroot."""
+"""Follows Sources/Documentation/Deploy/Containers.md with the image's entry point as PID 1 in a chroot."""
 
 import argparse
 import json

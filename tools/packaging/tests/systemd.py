@@ -95,7 +95,7 @@ def form_mesh(centre: Guest, edge: Guest, sealed: Guest) -> None:
         meshctl namespace create notes --keys keys --audience all --writers any --merge register
         meshctl namespace create departures --keys keys --audience site --writers site --merge log
         meshctl site certificate nyc --keys keys --host nyc.example
-        test -s /usr/share/doc/holdfast/Sources/Documentation/Start/Install.md
+        test -s /usr/share/doc/holdfast/Sources/Documentation/Deploy/Install.md
         meshctl put notes hello centre
     """)
     for guest, flags in ((edge, ""), (sealed, "--sealed")):

@@ -4,7 +4,7 @@ internal import MeshAPI
 
 /// A node's replication state at one moment.
 public struct MeshStatus: Sendable {
-    /// Something that an operator should look at. `Health.md` in the manual lists the codes.
+    /// Something that an operator should look at. `Issues.md` in the manual lists the codes.
     public struct Issue: Hashable, Sendable {
         /// The kind of issue, such as `centre_unreachable`.
         public let code: String

@@ -196,7 +196,7 @@ enum FleetSchemas {
             .object(
                 required: [
                     "code": .text(
-                        "The kind of issue; see Health.md. Later releases may add codes."),
+                        "The kind of issue; see Issues.md. Later releases may add codes."),
                     "subject": .text("A server (SITE/NAME), scope, address or interface."),
                     "parameters": parameters, "message": .text("What is wrong, in English."),
                 ], optional: ["advice": .text("What to do.")]))
