@@ -14,6 +14,11 @@ package func runMeshctl() async { await Meshctl.main() }
 
 /// The root of the administrator's commands.
 ///
+/// A command reaches one server through `Connection` and prints through `Console`. Commands that
+/// sign do so locally, with a `KeyDirectory`, after `KeyCheck` has compared it with the mesh. An
+/// error becomes a `Failure`, which sets the exit code. Scripts rely on exit codes and piped
+/// output.
+///
 /// Each command states its name, because deriving them all by reflection slows every start.
 struct Meshctl: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -73,7 +78,8 @@ struct Meshctl: AsyncParsableCommand {
             CommandGroup(name: "Shell", subcommands: [ContextCommand.self, Completion.self]),
         ])
 
-    /// The command line. A negative amount would be taken for an option: it goes behind `--`.
+    /// The arguments, with a negative amount for `increment` moved behind `--` so that it is not
+    /// parsed as an option.
     private static var words: [String] {
         let words = Array(CommandLine.arguments.dropFirst())
         guard words.first == "increment", !words.contains("--"),
@@ -81,7 +87,7 @@ struct Meshctl: AsyncParsableCommand {
         else { return words }
         var rest = words[(index + 1)...]
         while let option = rest.popFirst() {
-            // Of a number before another word nobody knows whether it is the key.
+            // If a positional argument follows, the number may be the key, so it is not moved.
             guard option.hasPrefix("--") else { return words }
             if !["--floor", "--retry"].contains(option), !option.contains("=") {
                 _ = rest.popFirst()
@@ -91,7 +97,7 @@ struct Meshctl: AsyncParsableCommand {
     }
 
     static func main() async {
-        // A reader that goes away (a pager, head) ends us quietly.
+        // Exit silently when the reader of a pipe, such as `head`, closes it.
         signal(SIGPIPE, SIG_DFL)
         MemoryDumps.forbid()
         Glibc.exit(PartialResponses.exitCode(replacing: await runCommand()))
@@ -119,7 +125,7 @@ struct Meshctl: AsyncParsableCommand {
     }
 }
 
-/// Why a command came to nothing, with its exit code.
+/// A command's error message and exit code.
 struct Failure: Error {
     let code: Int32
     let message: String
@@ -129,11 +135,12 @@ struct Failure: Error {
         self.code = code
     }
 
-    /// What an error says to a person; nil for one of the command line itself.
+    /// Translates a known error. Returns nil for others, such as usage errors, which ArgumentParser
+    /// reports.
     init?(of error: any Error) {
         switch error {
         case let problem as Problem where problem.code == ErrorCode.locked.rawValue:
-            // Scripts know this exit code from releases in which a locked server did not listen.
+            // Scripts know this exit code from versions in which a locked server did not listen.
             self.init(problem.detail, code: 69)
         case let problem as Problem:
             self.init(
@@ -162,7 +169,6 @@ struct Failure: Error {
     }
 }
 
-/// Prints a script for a shell's completion.
 struct Completion: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "completion", abstract: "Print a shell completion script.",

@@ -388,7 +388,7 @@ class OneFleet(unittest.TestCase):
 
     def test_bad_splits_are_refused(self):
         for text, arguments in [
-            ("there is no partition 'hq'", ["hq", "--into=p3=h:1"]),
+            ("there is no shard 'hq'", ["hq", "--into=p3=h:1"]),
             ("choose a new name", ["p1", "--into=hq=h:1"]),
             ("choose a new name", ["p1", f"--into={HIGH[0]}=h:1"]),
             ("a name of its own", ["p1", "--into=p3=h:1", "--into=p3=h:2"]),

@@ -6,7 +6,6 @@ import MeshBackup
 import MeshClient
 import MeshCrypto
 
-/// Saves a backup of a running server.
 struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup", abstract: "Back up a running server to a file.",
@@ -30,7 +29,7 @@ struct BackupCommand: AsyncParsableCommand {
 
     func run() async throws {
         try Sodium.start()
-        // The server's writes come first where both share a host.
+        // A low priority keeps the backup from slowing a server on the same host.
         setpriority(Int32(PRIO_PROCESS.rawValue), 0, 10)
         let client = try connection.client()
         let passphrase =
@@ -54,7 +53,7 @@ struct BackupCommand: AsyncParsableCommand {
         do {
             try await MaintenanceClient(client).confirmBackup()
         } catch let problem as Problem where problem.code == "not_found" {
-            // Release 0.2.0 does not track its backups.
+            // Version 0.2.0 does not track its backups.
         } catch {
             Console.complain("! the backup is complete, but the server did not record it: \(error)")
         }

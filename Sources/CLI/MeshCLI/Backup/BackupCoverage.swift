@@ -6,7 +6,8 @@ import MeshTrust
 struct BackupCoverage {
     let ticket: Ticket
 
-    /// Warns if the backup cannot hold a selected site. A partition's makes the result partial.
+    /// Warns if the backup cannot hold a selected site. If the backup is of one shard of the
+    /// centre, the command's result is also marked as partial.
     ///
     /// - Parameter site: a name, or `*` for all.
     func reportGap(selecting site: String) {
@@ -21,7 +22,7 @@ struct BackupCoverage {
         if high < UInt16.max { others.append(SiteRange((high + 1)...UInt16.max)) }
         let missing: String = others.map(\.description).joined(separator: ", ")
         Console.complain(
-            "! the backup of partition \(ticket.site) lacks the sites in \(missing); restore them from the backups of their partitions"
+            "! the backup of shard \(ticket.site) lacks the sites in \(missing); restore them from the backups of their shards"
         )
         PartialResponses.note(missing: missing)
     }

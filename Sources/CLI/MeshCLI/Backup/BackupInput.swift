@@ -6,7 +6,7 @@ import MeshBackup
 /// A file or stream to restore from. It can be read once.
 struct BackupInput {
     private let file: OpenFile
-    /// The first bytes, which tell the format.
+    /// The first bytes, which identify the format.
     private let head: [UInt8]
     private let passphrase: [UInt8]?
 

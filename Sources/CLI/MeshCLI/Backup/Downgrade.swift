@@ -11,9 +11,9 @@ import MeshStore
 struct Downgrade: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "downgrade",
-        abstract: "Prepare a stopped server's data for release 0.2.0 or 0.1.0.",
+        abstract: "Prepare a stopped server's data for version 0.2.0 or 0.1.0.",
         discussion: """
-            Run it before you install the older release. It keeps all data, and can be repeated. \
+            Run it before you install the older version. It keeps all data, and can be repeated. \
             The next start of this version upgrades the database again.
             """)
 

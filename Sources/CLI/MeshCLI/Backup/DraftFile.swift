@@ -60,7 +60,7 @@ final class DraftFile {
         if unsynced >= Self.syncInterval { try flush() }
     }
 
-    /// The draft from its start, as the disk returns it.
+    /// Rewinds the draft for verification. Reads then come from the disk, not the page cache.
     func reopen() throws -> OpenFile {
         try flush()
         try file.rewind()

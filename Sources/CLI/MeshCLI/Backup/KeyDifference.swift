@@ -10,7 +10,8 @@ struct KeyValues {
         let contentType: String
         let body: [UInt8]
 
-        /// The same for two uploads of one file, whose heads differ.
+        /// The value to compare. Two uploads of one file differ in metadata, so a file is reduced
+        /// to its hash and media type.
         var content: Value {
             guard let head = FileHead(contentType: contentType, body: body) else { return self }
             return Value(contentType: contentType, body: Array("\(head.hash) \(head.type)".utf8))

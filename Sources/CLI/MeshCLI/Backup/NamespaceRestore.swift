@@ -57,7 +57,7 @@ struct NamespaceRestore {
         }
         guard try keys.sealing() == .none else {
             throw Failure(
-                "the records in \(input.name) are encrypted at rest, and it lacks their key; use the backup of a server that is not sealed, such as the centre"
+                "the records in \(input.name) are encrypted at rest, and it lacks their key; use the backup of a server that is not encrypted, such as the centre"
             )
         }
         if !input.isDatabase, keys.remoteStore.hasRestoredTables {

@@ -4,7 +4,7 @@ import FoundationEssentials
 import MeshClient
 import MeshReplication
 
-/// Sends the batches of a restore. A key that the server refuses is reported, and the rest go on.
+/// Sends the batches of a restore. It reports and skips each key that the server refuses.
 struct PlanWriter {
     private static let reportsMax = 20
 

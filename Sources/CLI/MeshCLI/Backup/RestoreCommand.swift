@@ -78,7 +78,7 @@ struct ValueOptions: ParsableArguments {
     @Option(help: "Only keys that start with this.") var prefix: String?
     @Option(
         help:
-            "The site, in a per-site namespace, or '*' for all. Default: the server's own, or at a partition the original central site."
+            "The site, in a per-site namespace, or '*' for all. Default: the server's own, or at a shard the original central site."
     )
     var site: String?
     @Flag(help: "Only bring back deleted keys; keep the values that have changed.")

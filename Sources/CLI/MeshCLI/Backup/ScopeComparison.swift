@@ -65,7 +65,7 @@ struct ScopeComparison {
             }
             try visit(KeyDifference(key: key, old: saved, live: current, merge: merge))
         }
-        // A missing record would pass for a key that was added since.
+        // A record that the backup lost to corruption would look like a key that was added later.
         backup.settle()
         guard try backup.damageCount(in: scope) == 0 else {
             throw Failure(

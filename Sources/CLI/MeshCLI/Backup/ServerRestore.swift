@@ -71,7 +71,7 @@ struct ServerRestore {
         if !summary.manifest.hasTables { try SQLiteRestore.endWriterGeneration(staging.database) }
         try SQLiteRestore.markRestored(staging.database)
         var status = stat()
-        // Others may pass through to published content, and no more.
+        // Other users may only traverse the directory, to reach published content.
         guard stat(path, &status) == 0,
             status.st_mode & 0o066 == 0 || chmod(path, status.st_mode & 0o711) == 0
         else { throw Failure.system("set the mode of", path) }

@@ -26,7 +26,7 @@ struct StagingArea {
     static func with<T>(path: String, _ body: (StagingArea) async throws -> T) async throws -> T {
         guard mkdir(path, 0o700) == 0 else { throw Failure.system("create", path) }
         let handlers = [SIGINT, SIGTERM, SIGHUP].compactMap { number in
-            // A signal that is ignored, as under nohup, stays so.
+            // A signal that is already ignored, as under nohup, stays ignored.
             signal(number, SIG_IGN) == nil ? (number, removing(path, on: number)) : nil
         }
         defer {

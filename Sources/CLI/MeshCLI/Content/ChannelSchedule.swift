@@ -15,7 +15,7 @@ struct ChannelSchedule {
 
     init(_ channel: String, in view: ContentView) {
         releases = view.channels.first { $0.channel == channel }?.releases ?? []
-        // Servers of release 2662e05 do not report their time.
+        // Servers of version 2662e05 do not report their time.
         now = view.localTime ?? LocalMinute.text(at: Int64(Date().timeIntervalSince1970))
     }
 

@@ -9,7 +9,6 @@ import MeshCore
 import MeshCrypto
 import MeshTrust
 
-/// The `content` command group.
 struct ContentCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "content",
@@ -28,7 +27,6 @@ struct ContentCommand: AsyncParsableCommand {
         ])
 }
 
-/// `content publish`.
 struct Publish: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "publish", abstract: "Publish a directory as a new release of a channel.",
@@ -224,7 +222,6 @@ struct Publish: AsyncParsableCommand {
     }
 }
 
-/// `content rollback`.
 struct Rollback: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rollback",
@@ -322,7 +319,6 @@ extension Failure {
     }
 }
 
-/// New publish keys for a channel.
 struct Rotate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rotate", abstract: "Create new publish keys for a channel.",
@@ -357,7 +353,7 @@ struct Rotate: AsyncParsableCommand {
         let charter = try folder.makeCharter(
             channel, epoch: known + 1, publishers: publishers, threshold: threshold ?? publishers)
         Console.line("\(channel) epoch \(charter.epoch)")
-        // A partition that is down or stolen must not be able to prevent the rotation.
+        // A shard that is down or stolen must not be able to prevent the rotation.
         if let gap = fleet.gaps.first {
             throw Failure("\(gap). Rotate again if a later epoch is in use there", code: 2)
         }

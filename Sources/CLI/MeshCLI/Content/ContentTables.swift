@@ -6,7 +6,6 @@ import MeshBasics
 import MeshClient
 import MeshContent
 
-/// `content list`.
 struct ContentList: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List channels and their releases.",
@@ -69,7 +68,6 @@ struct ContentList: AsyncParsableCommand {
     }
 }
 
-/// `content status`.
 struct ContentStatus: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status", abstract: "Show each server's progress with each channel.",
@@ -102,7 +100,7 @@ struct ContentStatus: AsyncParsableCommand {
             let schedule = ChannelSchedule(channel.channel, in: view)
             for server in [channel.own] + channel.servers {
                 if server.phase == .failed { return ExitCode(3) }
-                // Servers up to release 0.2.0 send no assessment.
+                // Servers up to version 0.2.0 send no assessment.
                 let isDone = server.state.map { $0 == .current || $0 == .scheduled }
                 if !(isDone ?? schedule.isUpToDate(server)) { isBehind = true }
             }
@@ -229,7 +227,7 @@ struct ContentStatus: AsyncParsableCommand {
 }
 
 extension ServerContentView {
-    /// The release that the server works on, or the newer one that it should.
+    /// The release that the server is fetching, or a newer one that it should be fetching.
     fileprivate var goal: String {
         guard let intended, let wanted = ReleaseNumber(intended), let known = ReleaseNumber(target)
         else { return target }

@@ -29,7 +29,7 @@ struct FolderSnapshot {
 
     private let root: String
     private let options: FolderOptions
-    /// By the bytes of the path, because strings equate different Unicode forms.
+    /// Keyed by the bytes of the path, because strings equate different Unicode forms.
     private var files: [[UInt8]: Stamp] = [:]
     /// The files and directories that were left out.
     private(set) var excluded: [String] = []

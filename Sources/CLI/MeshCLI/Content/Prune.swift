@@ -3,7 +3,6 @@
 import ArgumentParser
 import MeshClient
 
-/// `content prune`.
 struct Prune: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "prune", abstract: "Remove old releases from one server's disk.",
@@ -11,7 +10,7 @@ struct Prune: AsyncParsableCommand {
             Keeps the active release, its rollback, and releases that are scheduled, staged or still \
             needed by other sites. A server also does this by itself when a new release needs the space.
 
-            A channel that only another partition of the centre holds is pruned there.
+            A channel that only another shard of the centre holds is pruned there.
 
             Examples:
               meshctl content prune --dry-run
@@ -43,7 +42,7 @@ struct Prune: AsyncParsableCommand {
             } catch let problem as Problem where problem.code == ErrorCode.unknownContent.rawValue {
                 var holder: NodeClient = client
                 holder.partition = view.own.site
-                Console.complain("'\(view.channel)' is stored at partition \(view.own.site)")
+                Console.complain("'\(view.channel)' is stored at shard \(view.own.site)")
                 do {
                     views.append(try await holder.pruneContent(view.channel, dryRun: dryRun))
                 } catch {

@@ -8,7 +8,7 @@ import MeshCore
 import MeshCrypto
 import MeshTrust
 
-/// What publishing commands share.
+/// The steps that publishing commands share: fetching, verifying and uploading releases.
 enum Publication {
     static var now: UInt64 { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) }
 
@@ -19,7 +19,7 @@ enum Publication {
         return try verified(bytes, of: channel, root)
     }
 
-    /// A release as the server has it, if publish keys of this very channel have signed it.
+    /// Decodes a release from the server, and checks that this channel's publish keys signed it.
     static func verified(
         _ bytes: [UInt8], of channel: String, _ root: RootDocument
     ) throws -> SignedRelease {
@@ -81,7 +81,7 @@ enum Publication {
         return try await client.beginPublication(body.bytes).missing
     }
 
-    /// Sends what is missing, then lets the release out.
+    /// Uploads the chunks that the server lacks, then commits the release.
     static func send(
         _ client: NodeClient, _ signed: SignedRelease, manifest: [UInt8], source: ContentFolder
     ) async throws {
@@ -108,7 +108,7 @@ enum Publication {
         _ = try await client.commitPublication(signed.encoded)
     }
 
-    /// The chunks that a server asks for, if the release has them.
+    /// Expands the ranges that a server requests into chunk indices, and checks their bounds.
     static func places(_ missing: [[Int]], of count: Int) throws -> [Int] {
         try missing.flatMap { range -> Range<Int> in
             guard range.count == 2, 0 <= range[0], range[0] < range[1], range[1] <= count else {

@@ -17,7 +17,6 @@ struct ScheduleOptions: ParsableArguments {
         }
     }
 
-    /// The fate of each displaced release.
     struct Plan {
         var kept: [ReleaseView] = []
         /// To print once the new release is published.

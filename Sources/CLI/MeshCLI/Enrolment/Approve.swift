@@ -7,7 +7,7 @@ import MeshCore
 import MeshCrypto
 import MeshTrust
 
-/// An operator's word for a box that joined with a ticket of `--needs-approval`.
+/// Approves a server that joined with a ticket created with `--needs-approval`.
 struct Approve: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "approve",
@@ -29,7 +29,6 @@ struct Approve: AsyncParsableCommand {
     var fingerprint: String?
     @OptionGroup var keys: KeysOption
 
-    /// A line for programs.
     struct Line: Encodable {
         let site: String
         let node: String
@@ -39,7 +38,7 @@ struct Approve: AsyncParsableCommand {
         let sameTicket: Int
     }
 
-    /// A box that calls, by a certificate that was verified here.
+    /// A server that awaits approval, and whose certificate this command has verified.
     private struct Box {
         let certificate: Certificate
         let remote: String
@@ -50,10 +49,10 @@ struct Approve: AsyncParsableCommand {
         try Sodium.start()
         let folder: KeyFolder = try keys.folder(for: connection)
         var client: NodeClient = try connection.client()
-        // An approval takes effect even while another partition is down.
+        // An approval takes effect even while another shard is down.
         if fingerprint != nil { client = client.acceptingPartial }
         let root = try folder.root()
-        // What the server says of them counts only as far as it verifies.
+        // The connected server is not trusted, so certificates that fail verification are ignored.
         let boxes = try await client.enrolments().waiting.compactMap { view -> Box? in
             guard let bytes = Hex.decode(view.certificate),
                 let card = try? Certificate(decoding: bytes, root: root, mayLack: .approval),

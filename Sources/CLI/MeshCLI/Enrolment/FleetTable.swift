@@ -5,7 +5,7 @@ import MeshSetup
 import MeshTable
 import MeshTableIO
 
-/// The table of `ticket batch`.
+/// Parses the input of `ticket batch`: a table with one row for each server.
 struct FleetTable {
     private static let required = ["site", "node"]
     private static let optional = ["central", "approval", "groups", "seeds"]

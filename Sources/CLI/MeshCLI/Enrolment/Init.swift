@@ -8,7 +8,6 @@ import MeshProcess
 import MeshSetup
 import MeshTrust
 
-/// Creates a mesh and its first central server.
 struct Init: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "init", abstract: "Make this host the first central server of a new mesh.",

@@ -11,7 +11,6 @@ import MeshSetup
 import MeshStore
 import MeshTrust
 
-/// Converts a data directory written by release bf53ad9.
 struct Migrate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "migrate", abstract: "Convert a stopped server's data from schema 4.",

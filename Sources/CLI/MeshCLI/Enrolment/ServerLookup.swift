@@ -51,7 +51,7 @@ struct ServerLookup {
         do { return try await known(node) } catch let problem as Problem
             where problem.status == 404
         {
-            // Only a partition that does not serve the site has the certificate.
+            // Only a shard that does not serve the site has the certificate.
             return .unseen([ticket])
         }
     }

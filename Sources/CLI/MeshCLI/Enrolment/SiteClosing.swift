@@ -7,7 +7,6 @@ import MeshCrypto
 import MeshTrust
 
 extension SiteCommand {
-    /// Takes a site out of the mesh whose boxes will not be back.
     struct Close: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "close", abstract: "Permanently remove all servers of a site.",
@@ -29,7 +28,7 @@ extension SiteCommand {
         @Option(help: "Confirm without a prompt by repeating the site's name.")
         var confirm: String?
 
-        /// A server that is to be revoked, and what stands of it.
+        /// A server to revoke, with the cutoffs up to which its logs remain valid.
         private struct Closing {
             let name: String
             let seconds: Double?
@@ -65,7 +64,7 @@ extension SiteCommand {
                 Console.line(
                     "! any writes that these servers accepted since then will be discarded")
                 try Console.demand(site, given: confirm, to: "close it")
-                // Somebody may have thought for long, and the site may be back.
+                // The site may have reconnected while the prompt was waiting.
                 let now = try await closings(client)
                 if now.map(\.cuts) == all.map(\.cuts) { break }
                 guard confirm == nil else {
@@ -84,7 +83,8 @@ extension SiteCommand {
             Console.complain("\(site) is closed: \(names) revoked")
         }
 
-        /// What would be done, by what the server that is asked knows now.
+        /// Plans the revocation of each server of the site, from the connected server's current
+        /// state.
         private func closings(_ client: NodeClient) async throws -> [Closing] {
             let servers = try await client.peers(site: site).peers.filter {
                 $0.site == site && $0.state.isMember
@@ -121,7 +121,6 @@ extension SiteCommand {
         }
     }
 
-    /// Says why there is no such thing, and what there is.
     struct Rename: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rename", abstract: "Explain how to move a site to a new name.")

@@ -6,7 +6,6 @@ import MeshIdentity
 import MeshSetup
 import MeshTrust
 
-/// Tickets for a fleet.
 struct TicketBatch: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "batch", abstract: "Create a ticket for each row of a table.",

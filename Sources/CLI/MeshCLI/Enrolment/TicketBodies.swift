@@ -6,7 +6,7 @@ import MeshTrust
 
 /// The public part of issued tickets, which describes a server whose certificate is out of reach.
 ///
-/// It has a file of its own because older releases refuse a further column in `tickets`.
+/// It has a file of its own because older versions refuse a further column in `tickets`.
 struct TicketBodies {
     /// Each line is the signed body of one ticket, in hexadecimal.
     private static let file: String = "ticket-bodies"
@@ -18,7 +18,7 @@ struct TicketBodies {
         try folder.write(try contents() + added.utf8, Self.file)
     }
 
-    /// Tickets from an older release or from another copy of the directory are missing.
+    /// Tickets from an older version or from another copy of the directory are missing.
     func bySerial() throws -> [[UInt8]: Ticket] {
         var tickets: [[UInt8]: Ticket] = [:]
         for (index, line) in try contents().split(separator: UInt8(ascii: "\n")).enumerated() {

@@ -8,7 +8,7 @@ import MeshCrypto
 import MeshSetup
 import MeshTrust
 
-/// Tickets: one for each new server.
+/// Manages tickets: the signed, secret files with which a new server joins the mesh.
 struct TicketCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "ticket", abstract: "Create, list and cancel enrolment tickets.",
@@ -166,7 +166,7 @@ struct TicketCommand: AsyncParsableCommand {
     }
 }
 
-/// The tickets of a key folder, and what a server knows of them by signed documents.
+/// The tickets that a key directory has issued, and whether each is unused, used or cancelled.
 struct IssuedTickets {
     enum State: Equatable {
         case unused, cancelled
@@ -181,7 +181,6 @@ struct IssuedTickets {
         }
     }
 
-    /// A line for programs.
     struct Line: Encodable {
         let ticket: String
         let site: String
@@ -194,8 +193,8 @@ struct IssuedTickets {
     private var users: [[UInt8]: String] = [:]
     private var cancelled: Set<[UInt8]> = []
 
-    /// Asks a server; what does not verify up to the root document in the folder counts for
-    /// nothing.
+    /// Fetches certificates and revocations, and ignores those that fail verification against the
+    /// directory's root document.
     init(_ folder: KeyFolder, _ client: NodeClient) async throws {
         try Sodium.start()
         let root = try folder.root()
@@ -242,14 +241,13 @@ struct IssuedTickets {
 extension KeyFolder {
     private static let noteOfTickets = "tickets"
 
-    /// Notes tickets before anybody can have them.
+    /// Appends to the list of issued tickets. Call it before the tickets are handed out.
     func note(_ tickets: [IssuedTicket]) throws {
         let lines = try issuedTickets() + tickets
         let text = lines.map { $0.line + "\n" }.joined()
         try write(Array(text.utf8), Self.noteOfTickets)
     }
 
-    /// Every ticket that was made with this folder.
     func issuedTickets() throws -> [IssuedTicket] {
         guard FileManager.default.fileExists(atPath: "\(path)/\(Self.noteOfTickets)") else {
             return []
@@ -265,7 +263,7 @@ extension KeyFolder {
         }
     }
 
-    /// Signs that nobody is a member by some tickets: documents of as many as one can name.
+    /// Signs revocations of the tickets, with up to `Revocation.serialsMax` in each document.
     func cancel(_ tickets: [IssuedTicket], reason: String) throws -> [Revocation] {
         let (key, mesh) = try revokeKey()
         let now = UInt64(max(0, Date().timeIntervalSince1970 * 1000))

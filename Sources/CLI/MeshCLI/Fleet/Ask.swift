@@ -3,7 +3,6 @@
 import ArgumentParser
 import MeshClient
 
-/// Another server's own answer.
 struct Ask: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "ask", abstract: "Show another server's status, diagnosis or log.",

@@ -54,7 +54,7 @@ extension BridgeCommand {
     }
 }
 
-/// A status, with what only its reader can conclude.
+/// A connector's reported status, with the problems and pending requests derived from it.
 private struct ConnectorRow: Encodable {
     private enum CodingKeys: CodingKey { case problems, pending }
 
@@ -99,7 +99,7 @@ private struct ConnectorRow: Encodable {
         ]
     }
 
-    /// Says what the columns do not show.
+    /// Warnings that the columns do not show.
     var notes: [String] {
         var notes: [String] = problems.compactMap {
             switch $0.kind {

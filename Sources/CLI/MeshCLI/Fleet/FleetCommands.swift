@@ -3,7 +3,6 @@
 import ArgumentParser
 import MeshClient
 
-/// All sites on one screen.
 struct Sites: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sites", abstract: "Show the health of all sites, the worst first.",
@@ -106,7 +105,6 @@ struct Sites: AsyncParsableCommand {
     }
 }
 
-/// One line and an exit code for whoever watches.
 struct Check: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check", abstract: "Print a one-line health check for Nagios, Icinga or cron.",
@@ -133,7 +131,8 @@ struct Check: AsyncParsableCommand {
             let client = try connection.client()
             (verdict, text) = fleet ? try await checkFleet(client) : try await checkServer(client)
         } catch {
-            // Who does not answer has not said that it is ill, but nobody can rely on it.
+            // An unreachable or locked server (exit code 69) is critical, because clients cannot
+            // use it.
             guard let failure = Failure(of: error) else { throw error }
             (verdict, text) = (failure.code == 69 ? .critical : .unknown, failure.message)
         }
@@ -221,7 +220,7 @@ extension Console {
         return count == 0 ? "0" : "\(count) (\(age(seconds)) old)"
     }
 
-    /// `behind` for a terminal. A count that may have changed unseen is marked with `~`.
+    /// Formats a replication lag for a terminal. A count that may be stale is marked with `~`.
     static func lag(_ count: UInt64?, age seconds: Double?, responds: Bool) -> String {
         guard let count else { return "?" }
         let isOld: Bool = seconds ?? 0 > 90
@@ -229,7 +228,7 @@ extension Console {
         return isEstimate ? "~\(count)" : "\(count)"
     }
 
-    /// How many records a server lacks, with the age of that knowledge where it has one.
+    /// Formats the number of records that a server lacks, with the age of that figure if known.
     static func behind(_ count: UInt64?, _ seconds: Double?) -> String {
         guard let count else { return "?" }
         guard let seconds, seconds >= 1 else { return "\(count)" }

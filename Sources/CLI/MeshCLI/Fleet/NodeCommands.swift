@@ -4,7 +4,6 @@ public import ArgumentParser
 import MeshClient
 import MeshCore
 
-/// Every node known, one a line.
 struct Peers: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "peers", abstract: "List the servers of the mesh and their replication state.",
@@ -88,7 +87,7 @@ extension PeerView {
 
     fileprivate var hasTrouble: Bool {
         if let health { return health.state != .ok }
-        // Servers up to release 0.2.0 send no assessment.
+        // Servers up to version 0.2.0 send no assessment.
         return state == .away || state == .suspect || (trouble ?? []).isEmpty == false
             || (state == .alive && behind != 0)
     }
@@ -102,7 +101,6 @@ extension HealthView {
     }
 }
 
-/// This node at a glance.
 struct Status: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status", abstract: "Show the state and health of this server.",
@@ -147,9 +145,6 @@ struct Status: AsyncParsableCommand {
         }
     }
 
-    /// Prints an answer.
-    ///
-    /// - Returns: the exit code.
     static func show(_ view: StatusView, _ output: Output) throws -> ExitCode {
         switch output.output {
         case .json, .ndjson: try Console.json(view)
@@ -198,7 +193,6 @@ struct Status: AsyncParsableCommand {
     }
 }
 
-/// What is held, in a form that is equal on two nodes when they hold the same.
 struct DigestCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "digest", abstract: "Show the Merkle root of each scope.",
@@ -239,7 +233,6 @@ struct DigestCommand: AsyncParsableCommand {
     }
 }
 
-/// Compares with every peer now.
 struct Sync: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sync", abstract: "Start anti-entropy with all linked peers now.",

@@ -5,23 +5,24 @@ import MeshClient
 import MeshCore
 import MeshTrust
 
-/// A client for each partition of the centre, or the given one if there are none.
+/// A client for each shard of the centre, or just the given client if the centre is not sharded.
 ///
-/// A merged response waits only seconds for each partition, and may omit one. These requests take
-/// as long as their data needs, and fail if their partition does not respond.
+/// A shard, which the API calls a partition, serves a hash range of sites. A server that merges the
+/// shards' responses waits only seconds for each, and may omit one. Requests through these clients
+/// take as long as their data needs, and fail if their shard does not respond.
 struct PartitionClients {
     let all: [NodeClient]
     /// The client for what the connected server itself holds.
     let home: NodeClient
     let status: StatusView
-    /// The ranges without a partition.
+    /// The ranges without a shard.
     let uncovered: [MissingRange]
     private let views: [PartitionView]
 
     init(_ client: NodeClient) async throws {
         try await self.init(allowingGaps: client)
         if let range = uncovered.first?.range {
-            throw Failure("no partition covers the sites in \(range) (run: meshctl partition list)")
+            throw Failure("no shard covers the sites in \(range) (run: meshctl partition list)")
         }
     }
 
@@ -45,7 +46,8 @@ struct PartitionClients {
         (all, home) = (views.map { selecting($0.partition) }, selecting(status.site))
     }
 
-    /// Visits the partitions that respond, the owner of a range before those that fill from it.
+    /// Visits the shards that respond. A range's owner comes before those that are still copying
+    /// it.
     ///
     /// - Returns: the ranges that were left out.
     func forEachReachable(_ visit: (NodeClient, SiteRange) async throws -> Void) async throws

@@ -9,17 +9,18 @@ import MeshIdentity
 import MeshSetup
 import MeshTrust
 
-/// Divides the sites among several central sites.
+/// Manages the shards of the centre, which commands and the API call partitions. Each is a central
+/// site that serves a hash range of the other sites.
 struct PartitionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "partition", abstract: "List and split the partitions of the centre.",
+        commandName: "partition", abstract: "List and split the shards of the centre.",
         subcommands: [ListAll.self, Split.self, AddServer.self])
 
     struct ListAll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List the partitions, and the ranges that have none.",
             discussion: """
-                A partition is serving, filling (an older one still owns its range) or \
+                A shard is serving, filling (an older one still owns its range) or \
                 unreachable. Exits with 2 if one is unreachable or a range is uncovered.
 
                 Examples:
@@ -29,7 +30,7 @@ struct PartitionCommand: AsyncParsableCommand {
 
         @OptionGroup var connection: Connection
         @OptionGroup var output: Output
-        @Option(help: "Show only the partitions whose range contains this site.") var site: String?
+        @Option(help: "Show only the shards whose range contains this site.") var site: String?
 
         func run() async throws {
             try Sodium.start()
@@ -76,14 +77,14 @@ struct PartitionCommand: AsyncParsableCommand {
     struct Split: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "split",
-            abstract: "Issue the tickets of the partitions that replace a partition.",
+            abstract: "Issue the tickets of the shards that replace a shard.",
             discussion: """
-                Divides the range of PARTITION evenly among the new partitions. An unpartitioned \
-                centre is one partition, named after its site. Join and start the new servers; they \
+                Divides the range of PARTITION evenly among the new shards. An unsharded \
+                centre is one shard, named after its site. Join and start the new servers; they \
                 fill while PARTITION keeps serving. Then run 'meshctl leave' on each server of \
                 PARTITION, which hands its sites over once nothing would be lost.
 
-                The first split is refused while any server is too old for partitions.
+                The first split is refused while any server is too old for shards.
 
                 Example:
                   meshctl partition split hq --into p1=p1.example:7374 \\
@@ -92,15 +93,15 @@ struct PartitionCommand: AsyncParsableCommand {
 
         @OptionGroup var connection: Connection
         @OptionGroup var keys: KeysOption
-        @Argument(help: "The partition to replace.") var partition: String
-        @Option(help: "A new partition, as \(NewServer.syntax). Repeatable.")
+        @Argument(help: "The shard to replace.") var partition: String
+        @Option(help: "A new shard, as \(NewServer.syntax). Repeatable.")
         var into: [NewServer] = []
         @Option(help: "The HOST:PORT of PARTITION, if its ticket has none. Repeatable.")
         var seed: [String] = []
         @Option(help: "The directory to write the tickets to.") var outDir: String
 
         func validate() throws {
-            guard !into.isEmpty else { throw ValidationError("give --into for each new partition") }
+            guard !into.isEmpty else { throw ValidationError("give --into for each new shard") }
             guard Set(into.map(\.site)).count == into.count else {
                 throw ValidationError("each --into needs a name of its own")
             }
@@ -110,7 +111,7 @@ struct PartitionCommand: AsyncParsableCommand {
             let planner = try await PartitionPlanner(connection.client(), seeds: seed)
             let (old, range) = try planner.find(partition)
             guard old.state == "serving" else {
-                throw Failure("\(partition) is \(old.state); only a serving partition can be split")
+                throw Failure("\(partition) is \(old.state); only a serving shard can be split")
             }
             try planner.requireNoSplit(of: old, range)
             let folder: KeyFolder = try keys.folder(for: connection)
@@ -143,7 +144,7 @@ struct PartitionCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "add",
             abstract:
-                "Issue a ticket for another server of a partition, or for an uncovered range.",
+                "Issue a ticket for another server of a shard, or for an uncovered range.",
             discussion: """
                 A ticket for the name of an existing server replaces that server.
 
@@ -155,7 +156,7 @@ struct PartitionCommand: AsyncParsableCommand {
         @OptionGroup var connection: Connection
         @OptionGroup var keys: KeysOption
         @Argument(help: "The server, as \(NewServer.syntax).") var server: NewServer
-        @Option(help: "The range of a new partition, such as 4000-7fff.") var range: String?
+        @Option(help: "The range of a new shard, such as 4000-7fff.") var range: String?
         @Option(help: "A HOST:PORT of the centre, besides those in its tickets. Repeatable.")
         var seed: [String] = []
         @Option(help: "The file to write.") var out: String
@@ -173,7 +174,7 @@ struct PartitionCommand: AsyncParsableCommand {
                 let (partition, slots) = try planner.find(server.site)
                 guard !partition.addresses.isEmpty else {
                     throw Failure(
-                        "\(server.site) is not a partition (run: meshctl ticket create --central)")
+                        "\(server.site) is not a shard (run: meshctl ticket create --central)")
                 }
                 order = try planner.order(server, range: slots, near: partition)
             }

@@ -6,7 +6,7 @@ import MeshCore
 import MeshSetup
 import MeshTrust
 
-/// A partition's server on the command line.
+/// A shard's server on the command line.
 struct NewServer: ExpressibleByArgument {
     static let syntax = "NAME[/SERVER]=HOST:PORT[,HOST:PORT]"
 
@@ -26,16 +26,16 @@ struct NewServer: ExpressibleByArgument {
     }
 }
 
-/// Checks new partitions against the running mesh, and describes their tickets.
+/// Checks new shards against the running mesh, and describes their tickets.
 struct PartitionPlanner {
     private let client: NodeClient
     private let view: PartitionsView
     private let seeds: [String]
 
-    /// - Throws: if a server could not read the certificate of a partition.
+    /// - Throws: if a server could not read the certificate of a shard.
     init(_ client: NodeClient, seeds: [String]) async throws {
         var client = client
-        // The server warns of unknown sites, and a new partition has to be one.
+        // The server warns of unknown sites, but a new shard's name is meant to be unknown.
         client.onWarning = nil
         (self.client, self.seeds) = (client, seeds)
         do { view = try await client.partitions() } catch let problem as Problem
@@ -59,7 +59,7 @@ struct PartitionPlanner {
             ? "upgrade or revoke them first"
             : "let offline servers connect once, upgrade old ones, and revoke only those that are gone for good"
         return Failure(
-            "cannot partition the centre while these servers \(isCertain ? "are" : "may be") too old: \(names.joined(separator: ", ")); \(advice)",
+            "cannot shard the centre while these servers \(isCertain ? "are" : "may be") too old: \(names.joined(separator: ", ")); \(advice)",
             code: 3)
     }
 
@@ -67,13 +67,13 @@ struct PartitionPlanner {
         guard let partition = view.partitions.first(where: { $0.partition == name }),
             let range = SiteRange(partition.range)
         else {
-            throw Failure("there is no partition '\(name)' (run: meshctl partition list)", code: 4)
+            throw Failure("there is no shard '\(name)' (run: meshctl partition list)", code: 4)
         }
         return (partition, range)
     }
 
     func requireNoSplit(of partition: PartitionView, _ range: SiteRange) throws {
-        // Other unpartitioned central sites overlap too, but have no address.
+        // Other unsharded central sites overlap too, but have no address.
         let others = view.partitions.filter {
             $0.partition != partition.partition && !$0.addresses.isEmpty
                 && SiteRange($0.range)?.slots.overlaps(range.slots) == true
@@ -85,7 +85,7 @@ struct PartitionPlanner {
         }
     }
 
-    /// A former partition's name would make the new one look older than it is.
+    /// A former shard's name would make the new one look older than it is.
     func requireUnused(_ site: String) async throws {
         var isUsed = site == view.centre
         do { isUsed = try await !client.peers(site: site).peers.isEmpty || isUsed } catch let
@@ -98,7 +98,7 @@ struct PartitionPlanner {
         if isUsed { throw Failure("'\(site)' is or was the name of a site; choose a new name") }
     }
 
-    /// - Parameter source: the partition that the server fills from, which it dials first.
+    /// - Parameter source: the shard whose data the server copies, and which it dials first.
     func order(_ server: NewServer, range: SiteRange, near source: PartitionView?) throws
         -> TicketOrder
     {

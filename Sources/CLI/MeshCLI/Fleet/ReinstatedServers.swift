@@ -8,7 +8,7 @@ import MeshTrust
 
 /// Finds the silent hosts that have regained a name because their replacement was revoked.
 ///
-/// The connected server may show such a host as left. A new partition takes it for a member of the
+/// The connected server may show such a host as left. A new shard takes it for a member of the
 /// old one, and may wait for it to leave.
 struct ReinstatedServers {
     let folder: KeyFolder
@@ -38,7 +38,7 @@ struct ReinstatedServers {
         }
         guard commands.isEmpty else {
             throw Failure(
-                "the new partitions may wait for replaced hosts of \(site), whose replacement is revoked; revoke them at a server of \(site), with --erase if they wrote nothing:\(commands.sorted().joined())",
+                "the new shards may wait for replaced hosts of \(site), whose replacement is revoked; revoke them at a server of \(site), with --erase if they wrote nothing:\(commands.sorted().joined())",
                 code: 3)
         }
     }

@@ -7,7 +7,6 @@ import Glibc
 import MeshClient
 import MeshProcess
 
-/// `meshctl ui`.
 struct UICommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "ui", abstract: "Open a server's web console in a browser.",
@@ -22,7 +21,7 @@ struct UICommand: AsyncParsableCommand {
               meshctl ui --context hq --read-only
             """)
 
-    /// Bounds a token that could not be revoked.
+    /// The token expires by itself, in case this command fails to revoke it.
     private static let tokenLifetime: TimeInterval = 12 * 3600
 
     @OptionGroup var connection: Connection
@@ -68,7 +67,7 @@ struct UICommand: AsyncParsableCommand {
         do { caller = try await client.caller() } catch let problem as Problem
             where problem.status == 404
         {
-            throw Failure("this server's release has no console; upgrade it")
+            throw Failure("this server's version has no console; upgrade it")
         }
         guard let url = caller.listenUrl?.split(separator: "://"), url.count == 2,
             let colon = url[1].lastIndex(of: ":")
@@ -79,7 +78,8 @@ struct UICommand: AsyncParsableCommand {
         return "\(url[0])://\(local ?? target)/ui"
     }
 
-    /// Nil if the server cannot store a token: a full disk is a reason to open the console.
+    /// Returns nil if the server cannot store a token, so that the console still opens when the
+    /// disk is full.
     private func makeToken(_ client: NodeClient) async throws -> TokenView? {
         let user = ProcessInfo.processInfo.userName.filter {
             $0.isASCII && ($0.isLetter || $0.isNumber)

@@ -7,15 +7,16 @@ import MeshCore
 import MeshCrypto
 import MeshTrust
 
-/// The fleet changes that a server reports, and the progress of each member.
+/// The fleet changes (signed updates of groups and seeds) that a server reports, and which members
+/// have applied them.
 struct FleetOverview {
     typealias Server = FleetChangesView.Server
 
     /// The merge of the changes that verify.
     let state: FleetState
-    /// The server's word, which no signature proves.
+    /// As reported by the connected server. No signature covers this list.
     let servers: [Server]
-    /// Whether `servers` lacks the sites of an unavailable partition.
+    /// Whether `servers` lacks the sites of an unavailable shard.
     let isPartial: Bool
 
     /// - Parameter root: from the key directory. Without it, the server's own is used.
@@ -40,7 +41,7 @@ struct FleetOverview {
         isPartial = view.missing != nil
     }
 
-    /// The changes that verify; none if the server's release has no fleet changes.
+    /// The changes that verify; none if the server's version has no fleet changes.
     static func state(at client: NodeClient, root: RootDocument) async throws -> FleetState {
         do {
             return try await FleetOverview(client.quiet, root: root).state
@@ -49,12 +50,11 @@ struct FleetOverview {
         }
     }
 
-    /// The connected server's release has no fleet changes.
+    /// The connected server's version has no fleet changes.
     struct UnsupportedServer: Error, CustomStringConvertible {
         let description = "the connected server is too old to change groups or seeds; upgrade it"
     }
 
-    /// The edge servers of a site.
     func edges(of site: String) -> [Server] {
         servers.filter { $0.site == site && !$0.isCentral }
     }

@@ -65,7 +65,7 @@ struct SeedsCommand: AsyncParsableCommand {
                   applied      The server has reached the centre at a new seed.
                   unreached    It has the new seeds, but none has worked yet.
                   pending      It has not confirmed the change.
-                  unsupported  Its release is too old.
+                  unsupported  Its version is too old.
                 """)
 
         private struct Row: Encodable {

@@ -40,10 +40,10 @@ struct RowBatch: Sendable {
     }
 }
 
-/// What became of a batch. The rows that were written are its first.
+/// The result of sending a batch. The written rows are always a prefix of the batch.
 struct BatchOutcome: Sendable {
     var written = 0
-    /// Rows that were sent without a response that settles their fate.
+    /// Rows that were sent, but may or may not have been written.
     var unconfirmed = 0
     var failure: Failure?
 }
@@ -190,7 +190,7 @@ struct BatchWriter: Sendable {
             if try await BatchDryRun.check(body, optionalKey: idempotencyKey, at: client) { return }
             ServerWarnings.printOnce(
                 DryRunSupport.caveat(
-                    "the partition of \(site ?? "this site") is too old for a dry run"))
+                    "the shard of \(site ?? "this site") is too old for a dry run"))
         }
     }
 

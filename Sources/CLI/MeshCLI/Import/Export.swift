@@ -5,7 +5,6 @@ import MeshClient
 import MeshCore
 import MeshReplication
 
-/// Prints a namespace.
 struct Export: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "export", abstract: "Export a namespace as JSON, one record per line.",
@@ -15,9 +14,9 @@ struct Export: AsyncParsableCommand {
             certificates, which tools/verify-export.py can verify independently.
 
             --site '*' exports one site after the other. Each record's scope names its site, and \
-            --after then takes SITE/KEY. At the centre it covers all partitions or fails, and warns \
-            of sites that are behind. --signed covers one partition, so it exits with 2 at a \
-            partitioned centre unless --partition selects one.
+            --after then takes SITE/KEY. At the centre it covers all shards or fails, and warns \
+            of sites that are behind. --signed covers one shard, so it exits with 2 at a \
+            sharded centre unless --partition selects one.
 
             Example:
               meshctl export menu > menu.ndjson

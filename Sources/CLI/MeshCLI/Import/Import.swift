@@ -7,7 +7,6 @@ import MeshCrypto
 import MeshTable
 import MeshTableIO
 
-/// Reads a table into a namespace.
 struct Import: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import", abstract: "Import records from a CSV, TSV, xlsx or JSON file.",

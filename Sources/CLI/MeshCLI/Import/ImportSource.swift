@@ -36,7 +36,7 @@ struct ImportSource {
     /// Adds the warnings that depend on all rows that were read.
     func finish() throws { try (records as? TableRecords)?.finish() }
 
-    /// A hash of the file. Idempotency keys contain it, so it must not change between releases.
+    /// A hash of the file. Idempotency keys contain it, so it must not change between versions.
     func fingerprint() throws -> String {
         var (digest, offset) = (Digest.zero, 0)
         while case let part = try input.file.read(at: offset, count: 1 << 18), !part.isEmpty {

@@ -3,7 +3,7 @@
 import FoundationEssentials
 import MeshProcess
 
-/// How far an import has come, on a terminal.
+/// Shows an import's progress on standard error, if that is a terminal.
 struct ImportProgress {
     private let verb: String
     private let size: Int
@@ -31,7 +31,7 @@ struct ImportProgress {
     }
 }
 
-/// How many records an export has printed, on a terminal, where they go elsewhere.
+/// Shows an export's progress on the terminal, if the records themselves are redirected.
 struct ExportProgress {
     private let began = Date()
     private var shown = Date.distantPast

@@ -5,7 +5,7 @@ import MeshCore
 import MeshReplication
 import MeshTable
 
-/// The limits of a server that a value can exceed whatever the server has stored.
+/// Checks a value against those server limits that do not depend on stored data.
 struct RecordLimits {
     /// Whether the namespace merges by fields.
     let hasFields: Bool

@@ -6,7 +6,6 @@ import MeshClient
 import MeshQuery
 
 extension IndexCommand {
-    /// Suggests an index for a query.
     struct Suggest: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "suggest", abstract: "Suggest an index for a query.",

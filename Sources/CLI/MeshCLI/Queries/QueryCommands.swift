@@ -6,7 +6,6 @@ import MeshAPI
 import MeshClient
 import MeshQuery
 
-/// By which fields records are found.
 struct IndexCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "index",
@@ -81,7 +80,6 @@ struct IndexCommand: AsyncParsableCommand {
     }
 }
 
-/// Records by what is in them.
 struct QueryCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "query", abstract: "Find records by their indexed fields.",
@@ -155,7 +153,7 @@ struct QueryCommand: AsyncParsableCommand {
         ].compactMap { name, value in value.map { (name, $0) } }
         return named
             + filters.map(Self.sides).map { name, value in
-                // Quotes tell a field from the option with the same name.
+                // Quotes distinguish a field from the option with the same name.
                 let isOption = (QueryParameters.listNames + QueryParameters.queryNames).contains(
                     name)
                 let isField = isOption && QueryParameters.resemblesFilter((name, value))
@@ -183,7 +181,7 @@ struct QueryCommand: AsyncParsableCommand {
         }
         let most = output.output == .wide ? 20 : 6
         let wanted = select.flatMap { try? FilterReader.paths($0) }?.map(\.title)
-        // A list or an object is no cell.
+        // By default, only scalar fields become columns.
         let simple = Set(
             values.flatMap { $0.filter { $0.value.array == nil && $0.value.object == nil }.keys })
         let columns = wanted ?? Array(simple.sorted().prefix(most))
@@ -204,14 +202,13 @@ struct QueryCommand: AsyncParsableCommand {
     }
 }
 
-/// What people want to know, in SQL.
 struct SQLCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sql", abstract: "Run a SQL SELECT over indexed namespaces.",
         discussion: """
             Each indexed namespace is a view with the columns key, site and value, plus its \
             indexed fields. An indexed array has its own view, such as products_variants. At a \
-            partitioned centre, a statement that reads a per-site namespace needs --partition.
+            sharded centre, a statement that reads a per-site namespace needs --partition.
 
             Example:
               meshctl sql 'SELECT name, cents FROM menu WHERE cents < ?' 500

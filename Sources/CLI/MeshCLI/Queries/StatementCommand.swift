@@ -8,7 +8,6 @@ import MeshClient
 import MeshCore
 import MeshQuery
 
-/// Statements in SQL that an operator writes once, and others run.
 struct StatementCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "statement", abstract: "Manage and run saved SQL statements.",
@@ -114,7 +113,6 @@ struct StatementCommand: AsyncParsableCommand {
 }
 
 extension NamespaceCommand {
-    /// What the values of a namespace have to be.
     struct Schema: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "schema", abstract: "Show, set or remove the JSON Schema of a namespace.",
@@ -182,7 +180,7 @@ extension NamespaceCommand {
             return nil
         }
 
-        /// Shows which records of a namespace a schema would refuse, of all sites.
+        /// Lists the existing records, at all sites, that the schema would reject.
         private func attempt(_ schema: ValueSchema, _ client: NodeClient) async throws {
             var (count, refused) = (0, 0)
             for scope in try await NamespaceScopes.all(of: name, client).scopes {

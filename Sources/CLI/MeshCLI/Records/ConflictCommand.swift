@@ -3,7 +3,6 @@
 import ArgumentParser
 import MeshClient
 
-/// Values that contradict each other.
 struct Conflicts: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "conflicts", abstract: "List keys with conflicting concurrent writes.",
@@ -56,7 +55,7 @@ struct Conflicts: AsyncParsableCommand {
         case .ndjson: for conflict in all { try Console.json(conflict) }
         case .name: for conflict in all { Console.line("\(conflict.scope) \(conflict.key)") }
         case .table, .wide:
-            // A token may see records and not the mesh: servers then have no names.
+            // If the token may not list peers, authors are shown by ID instead of by name.
             let peers = try? await client.quiet.peers().peers
             var names: [String: String] = [:]
             for peer in peers ?? [] { names[peer.id] = "\(peer.site)/\(peer.node)" }

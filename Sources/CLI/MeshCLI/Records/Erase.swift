@@ -11,7 +11,7 @@ import MeshReplication
 import MeshSetup
 import MeshTrust
 
-/// Signs and submits erasures.
+/// Submits erasures: signed orders to remove every version of some keys from all servers.
 struct Erase: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "erase",

@@ -11,9 +11,9 @@ struct ErasureDocuments {
     let partitions: PartitionClients
     let root: RootDocument
 
-    /// The valid erasures of a server, or of all partitions if it is one.
+    /// The valid erasures at the connected server, or at all shards if the centre is sharded.
     ///
-    /// Needs the admin socket if there are any. Throws unless every partition responds.
+    /// Needs the admin socket if there are any. Throws unless every shard responds.
     func all() async throws -> [Erasure] {
         var erasures: [String: Erasure] = [:]
         for client in partitions.all {
@@ -25,10 +25,11 @@ struct ErasureDocuments {
                 let export: AnswerLines = try await client.signedExport(Erasure.namespace)
                 for erasure in try await read(export) { erasures[erasure.id] = erasure }
             } catch let problem as Problem where problem.status == 404 {
-                // None concerns its sites.
+                // This shard has no erasures.
                 continue
             } catch let problem as Problem where problem.status == 403 {
-                // The list examines every holder of every erasure, so it is the last resort.
+                // A refusal is harmless if there are no erasures. Listing them is the last resort,
+                // because it examines every holder of each.
                 guard try await client.erasures().total == 0 else { throw problem }
             }
         }

@@ -5,7 +5,6 @@ import FoundationEssentials
 import MeshAPI
 import MeshClient
 
-/// Shows the progress of erasures.
 struct Erasures: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "erasures",
@@ -120,7 +119,7 @@ extension ErasureView.Connector {
     var isAwaited: Bool { state != "done" && state != "former" }
 }
 
-/// Waiting for the servers' receipts.
+/// The options for waiting until servers confirm an erasure.
 struct ErasureWait: ParsableArguments {
     @Option(
         help: ArgumentHelp(

@@ -16,7 +16,7 @@ struct ExpiryCount {
     private let policy: NamespacePolicy
     private let cutoffMs: UInt64
     private var bytes: Int = 0
-    /// Several partitions hold the scope of the original central site, and any scope in a split.
+    /// Several shards hold the scope of the original central site, and any scope in a split.
     private var countedScopes: Set<String> = []
     private(set) var due: Int = 0
     private(set) var examined: Int = 0

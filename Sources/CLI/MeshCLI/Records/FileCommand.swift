@@ -6,7 +6,6 @@ import MeshAPI
 import MeshClient
 import MeshReplication
 
-/// Uploads and downloads files.
 struct FileCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "file", abstract: "Store and read files of up to 64 MiB.",

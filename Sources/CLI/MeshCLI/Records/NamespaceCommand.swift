@@ -5,7 +5,6 @@ import MeshClient
 import MeshCore
 import MeshReplication
 
-/// Policies.
 struct NamespaceCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "namespace", abstract: "Create, change, list, retire and drop namespaces.",

@@ -4,7 +4,6 @@ import ArgumentParser
 import MeshClient
 import MeshReplication
 
-/// `meshctl namespace drop`.
 struct NamespaceDrop: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "drop", abstract: "Remove all records of a namespace from every server.",
@@ -44,7 +43,8 @@ struct NamespaceDrop: AsyncParsableCommand {
         )
     }
 
-    /// The policy reaches a partition that is down later, so that only makes the count incomplete.
+    /// Counts the records. A shard that is down only makes the count incomplete, because it
+    /// receives the policy later.
     private func preview(_ client: NodeClient) async throws -> String {
         let found: NamespaceScopes
         do { found = try await NamespaceScopes(reachableOf: name, client) } catch let problem

@@ -8,14 +8,13 @@ import MeshReplication
 import MeshTrust
 
 extension NamespaceCommand {
-    /// Ends a namespace that no app uses any more.
     struct Retire: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "retire",
             abstract: "Make a namespace read-only, and optionally delete its records.",
             discussion: """
                 Signs a policy that forbids all writes. Existing records stay readable. With \
-                --delete, they are first deleted at all sites, so every partition must be reachable. \
+                --delete, they are first deleted at all sites, so every shard must be reachable. \
                 Repeat the command to finish an interrupted run, or to delete records that arrived \
                 later. For log entries and counters, see 'namespace drop'.
 
@@ -76,7 +75,7 @@ extension NamespaceCommand {
             Console.complain("'\(name)' is retired and no longer accepts writes")
         }
 
-        /// Tombstones do not count. It fails unless every partition responds.
+        /// Tombstones do not count. It fails unless every shard responds.
         private func hasRecords(_ client: NodeClient) async throws -> Bool {
             for scope in try await NamespaceScopes.all(of: name, client).scopes {
                 let page: RecordsView = try await client.list(name, limit: 1, site: scope.siteName)
@@ -109,7 +108,7 @@ extension NamespaceCommand {
             Console.complain("records deleted from '\(name)': \(count)")
         }
 
-        /// Another partition refuses the batch until it has the policy that reopens the namespace.
+        /// Another shard refuses the batch until it has the policy that reopens the namespace.
         private func send(_ batch: BatchRequest, _ client: NodeClient) async throws {
             let deadline: ContinuousClock.Instant = .now + .seconds(10)
             while true {

@@ -3,7 +3,6 @@
 import ArgumentParser
 import MeshReplication
 
-/// `meshctl namespace set`.
 struct NamespaceSet: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "set", abstract: "Change some options of a namespace.",

@@ -5,7 +5,7 @@ import MeshClient
 import MeshCore
 import MeshTrust
 
-/// Merges the reports of the partitions that respond. The server merges only if all of them do.
+/// Merges the reports of the shards that respond. The server merges only if all of them do.
 struct PartialErasures {
     let partitions: PartitionClients
 
@@ -28,7 +28,7 @@ struct PartialErasures {
         }
         guard let view = views.first else {
             throw Failure(
-                "no reachable partition has the erasure \(id)", code: missing.isEmpty ? 4 : 2)
+                "no reachable shard has the erasure \(id)", code: missing.isEmpty ? 4 : 2)
         }
         return view
     }
@@ -45,7 +45,7 @@ struct PartialErasures {
         return (views.sorted { ($0.beforeMs, $0.id) > ($1.beforeMs, $1.id) }, missing)
     }
 
-    /// A partition that holds the scope and has not reported counts as one unconfirmed server.
+    /// A shard that holds the scope and has not reported counts as one unconfirmed server.
     private func merged(_ parts: [ErasureView], missing: [MissingRange]) -> ErasureView {
         var view: ErasureView = parts[0]
         if let site = Scope(view.scope)?.siteName, site != partitions.status.centre {

@@ -7,7 +7,7 @@ import MeshClient
 struct RightsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rights",
-        abstract: "Show and release the rights to sell from bounded counters.",
+        abstract: "Show and hand over the rights to sell from bounded counters.",
         subcommands: [Status.self, Show.self, Release.self, Resume.self])
 
     struct Status: AsyncParsableCommand {
@@ -54,7 +54,7 @@ struct RightsCommand: AsyncParsableCommand {
         private func explain(_ view: SiteRightsView) {
             if let server = view.catchingUp {
                 Console.complain(
-                    "\(server) may lack sales, and sells with a floor only once it has caught up with its peers; release a dead neighbour, or if another peer stays unreachable (see: meshctl peers), run there: meshctl rights resume"
+                    "\(server) may lack sales, and sells with a floor only once it has caught up with its peers; hand over a dead neighbour's rights (meshctl rights release), or if another peer stays unreachable (see: meshctl peers), run there: meshctl rights resume"
                 )
             }
             for server in view.servers {
@@ -62,7 +62,7 @@ struct RightsCommand: AsyncParsableCommand {
                     Console.complain("\(server.server) has handed its rights to \(holder)")
                     if server.reachable {
                         Console.complain(
-                            "warning: \(server.server) sells nothing with a floor until \(holder) returns them. It may lack that server's latest sales, which a release would let it sell again"
+                            "warning: \(server.server) sells nothing with a floor until \(holder) returns them. It may lack that server's latest sales, which a handover would let it sell again"
                         )
                     }
                 }
@@ -159,7 +159,7 @@ struct RightsCommand: AsyncParsableCommand {
             abstract: "Let a site sell the share of a server that is switched off.",
             discussion: """
                 Run this against another server of the same site, or with SITE/NAME at the centre \
-                while the site is online. The release ends by itself when the server returns.
+                while the site is online. The handover ends by itself when the server returns.
 
                 \(condition)
 
@@ -168,7 +168,7 @@ struct RightsCommand: AsyncParsableCommand {
                 """)
 
         @OptionGroup var connection: Connection
-        @Argument(help: "The server: NAME, SITE/NAME or its node ID.") var server: String
+        @Argument(help: "The server: NAME, SITE/NAME or its ID.") var server: String
         @Option(help: "Confirm without a prompt by repeating the server's name.")
         var confirm: String?
 
@@ -176,12 +176,12 @@ struct RightsCommand: AsyncParsableCommand {
             let client = RightsClient(try connection.client())
             let name: String = server.split(separator: "/").last.map(String.init) ?? server
             if confirm == nil { Console.complain(Self.condition) }
-            try Console.demand(name, given: confirm, to: "release the rights of \(server)")
+            try Console.demand(name, given: confirm, to: "hand over the rights of \(server)")
             let view: SiteRightsView = try await client.release(server)
             Console.line("released the rights of \(server) to \(view.heir ?? "its site")")
             for heir in view.servers where heir.server == view.heir && !heir.reachable {
                 Console.complain(
-                    "warning: \(heir.server) is unreachable too; if it is switched off, release its rights as well"
+                    "warning: \(heir.server) is unreachable too; if it is switched off, hand over its rights as well"
                 )
             }
         }

@@ -10,7 +10,7 @@ import MeshTrust
 /// Such a ticket may be unused. Its server may also have joined at an offline site, or have been
 /// offline since the centre was rebuilt, so an erasure has to count it.
 struct UnseenServers {
-    /// The certificates at one partition of the centre.
+    /// The certificates at one shard of the centre.
     struct Partition {
         let range: SiteRange
         let certificates: [Certificate]

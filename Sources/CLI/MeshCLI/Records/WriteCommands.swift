@@ -7,7 +7,7 @@ import MeshBasics
 import MeshClient
 import MeshCore
 
-/// How durable a write is to be.
+/// The acknowledgement and retry options of a write.
 struct Durability: ParsableArguments {
     static let discussion = """
         By default, a write returns at the acknowledgement level of its namespace. With --ack \
@@ -36,7 +36,7 @@ struct Durability: ParsableArguments {
         return options
     }
 
-    /// Tells where an answer says that the write is not as durable as was asked for.
+    /// Warns and exits with 2 if the write did not reach the requested acknowledgement level.
     static func check(_ answer: WriteView) throws {
         guard !answer.reached else { return }
         Console.complain(
@@ -55,7 +55,7 @@ enum Input {
         return Array(value.utf8)
     }
 
-    /// What a value is taken for whose media type nobody names: only JSON is shown by its fields.
+    /// The default media type. JSON is detected, because only JSON values are shown by field.
     static func mediaType(of bytes: [UInt8]) -> String {
         let first = bytes.first { !" \t\r\n".utf8.contains($0) }
         guard first == UInt8(ascii: "{") || first == UInt8(ascii: "["),
@@ -65,7 +65,6 @@ enum Input {
     }
 }
 
-/// Writes a key.
 struct Put: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "put", abstract: "Write the value of a key and print its ETag.",
@@ -116,7 +115,6 @@ struct Put: AsyncParsableCommand {
     }
 }
 
-/// Deletes a key.
 struct Delete: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete", abstract: "Delete a key.",
@@ -140,7 +138,6 @@ struct Delete: AsyncParsableCommand {
     }
 }
 
-/// Adds to a counter.
 struct IncrementCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "increment",
@@ -150,7 +147,7 @@ struct IncrementCommand: AsyncParsableCommand {
             call that timed out, give both attempts the same --idempotency-key, and the second --retry.
 
             With --floor, a decrement that would take the counter below zero is rejected, even \
-            during a partition: each server holds a share of the remaining amount and requests \
+            during a network partition: each server holds a share of the remaining amount and requests \
             more from the other holders. If their shares are out of reach, the error \
             is outcome_unknown, and the call should be repeated.
 
@@ -177,7 +174,6 @@ struct IncrementCommand: AsyncParsableCommand {
     }
 }
 
-/// Changes fields of an object.
 struct PatchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "patch",

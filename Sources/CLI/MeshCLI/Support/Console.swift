@@ -9,7 +9,7 @@ import MeshCore
 import MeshProcess
 import Synchronization
 
-/// How a command prints.
+/// The options that select a command's output format.
 struct Output: ParsableArguments {
     enum Format: String, ExpressibleByArgument, CaseIterable {
         case table, wide, json, ndjson, name
@@ -22,7 +22,7 @@ struct Output: ParsableArguments {
     @Flag(help: "Omit the table header.") var noHeaders = false
     @Flag(help: "Refresh every two seconds until interrupted.") var watch = false
 
-    /// Prints once, or again and again.
+    /// Runs `body` once and exits with its code, or repeats it under `--watch`.
     func show(_ body: () async throws -> ExitCode) async throws {
         while true {
             if watch { Console.beginFrame() }
@@ -55,7 +55,7 @@ struct Output: ParsableArguments {
     }
 }
 
-/// Text on a terminal or into a pipe.
+/// Formats and prints all output, for a terminal or a pipe.
 enum Console {
     static var isTerminal: Bool { isatty(STDOUT_FILENO) == 1 }
     static var isErrorTerminal: Bool { isatty(STDERR_FILENO) == 1 }
@@ -63,7 +63,7 @@ enum Console {
     static var isInteractive: Bool { isatty(STDIN_FILENO) == 1 }
 
     private static let notices: Mutex<Set<String>> = Mutex([])
-    /// What precedes the next output.
+    /// The clear-screen sequence that `--watch` has deferred until the next output.
     private static let frameStart: Mutex<String?> = Mutex(nil)
 
     /// Whether standard output and standard error lead to the same terminal, pipe or file.
@@ -74,7 +74,7 @@ enum Console {
             && output.st_dev == errors.st_dev && output.st_ino == errors.st_ino
     }
 
-    /// Gives bytes to whoever reads them; ends where nobody does, as `head` after its lines.
+    /// Writes to standard output. Exits silently if the reader has closed the pipe.
     private static func put(_ bytes: some Sequence<UInt8>) {
         flushFrameStart()
         let fault = StandardStream.output.write(bytes)
@@ -94,6 +94,7 @@ enum Console {
         put((text.visible + "\n").utf8)
     }
 
+    /// Prints an error, a warning or a status message to standard error.
     static func complain(_ text: String) {
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(\.visible)
         let whole = "meshctl: \(lines.joined(separator: "\n  "))\n"
@@ -105,7 +106,7 @@ enum Console {
         if notices.withLock({ $0.insert(text).inserted }) { complain(text) }
     }
 
-    /// Gives bytes as they are to a program, and as visible text to a terminal.
+    /// Writes bytes unchanged to a pipe, and with control characters escaped to a terminal.
     static func write(_ bytes: some Collection<UInt8>) {
         guard isTerminal else { return put(bytes) }
         let text = String(decoding: bytes, as: UTF8.self)
@@ -161,7 +162,7 @@ enum Console {
         put(lines: lines.prefix(1) + lines.dropFirst().map { "  " + $0 })
     }
 
-    /// The sum of numbers that a server says, as far as it can be told.
+    /// Saturates instead of trapping, because the numbers come from an untrusted server.
     static func sum(_ numbers: [UInt64]) -> UInt64 {
         numbers.reduce(0) { sum, one in
             let (value, isOver) = sum.addingReportingOverflow(one)
@@ -174,10 +175,10 @@ enum Console {
         "\(number) \(noun)\(number == 1 ? "" : "s")"
     }
 
-    /// Seconds as people say them.
+    /// Formats a duration, such as `90s` or `3h`.
     static func age(_ seconds: Double?) -> String {
         guard let told = seconds, told.isFinite else { return "-" }
-        // A server may say any number.
+        // The value comes from a server, and must not overflow `Int`.
         let seconds = min(max(told, 0), 1e12)
         if seconds < 1 { return "\(Int(seconds * 1000))ms" }
         if seconds < 120 { return "\(Int(seconds))s" }
@@ -191,13 +192,13 @@ enum Console {
         return (seconds < 0 ? "-" : "+") + age(abs(seconds))
     }
 
-    /// A moment by this machine's clock.
+    /// Formats a Unix time as ISO 8601, in UTC.
     static func date(_ milliseconds: UInt64) -> String {
         let date = Date(timeIntervalSince1970: Double(milliseconds) / 1000)
         return date.formatted(.iso8601.year().month().day().time(includingFractionalSeconds: false))
     }
 
-    /// Bytes as people say them.
+    /// Formats a byte count, such as `1.5 MiB`.
     static func size(_ bytes: some BinaryInteger) -> String {
         let units = ["B", "KiB", "MiB", "GiB", "TiB"]
         var value = Double(bytes)

@@ -9,7 +9,7 @@ import MeshIdentity
 import MeshProcess
 import Synchronization
 
-/// The servers that an operator asks, each by a name.
+/// The operator's saved connections by name, as stored in `contexts.json`. `used` is the default.
 struct Contexts: Codable {
     struct Context: Codable {
         var url: String?
@@ -23,7 +23,7 @@ struct Contexts: Codable {
         var remoteSocket: String { (data ?? "/var/lib/mesh") + "/admin.sock" }
     }
 
-    /// The context that is always there: this host's own server.
+    /// The built-in context for this host's own server.
     static let local = "local"
 
     var used: String?
@@ -54,7 +54,6 @@ struct Contexts: Codable {
     }
 }
 
-/// Names the servers that an operator asks.
 struct ContextCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "context", abstract: "Manage saved connections to servers.",
@@ -168,83 +167,5 @@ struct ContextCommand: ParsableCommand {
             if contexts.used == name { contexts.used = nil }
             try contexts.write()
         }
-    }
-}
-
-/// A way to another host's admin socket, through ssh.
-enum Tunnel {
-    /// ssh ends with its standard input, however meshctl ends, and the shell removes what it made.
-    private static let script = """
-        trap '' INT
-        ssh -o ExitOnForwardFailure=yes -L "$3" -- "$2" 'echo ready; cat >/dev/null'
-        rm -rf "$1"
-        """
-
-    /// The local end of each open tunnel, so that a command logs in to a host only once.
-    private static let sockets: Mutex<[[String]: String]> = Mutex([:])
-
-    /// - Returns: a socket of this host behind which the other's is.
-    static func open(to host: String, socket: String) throws -> String {
-        if let local = sockets.withLock({ $0[[host, socket]] }) { return local }
-        let local: String = try open(to: host) { folder in "\(folder)/s:\(socket)" } + "/s"
-        sockets.withLock { $0[[host, socket]] = local }
-        return local
-    }
-
-    /// Forwards a free loopback port to a `HOST:PORT` that the other host reaches.
-    ///
-    /// - Returns: the local `HOST:PORT`.
-    static func open(to host: String, address: String) throws -> String {
-        let local = "127.0.0.1:\(try freePort())"
-        _ = try open(to: host) { _ in "\(local):\(address)" }
-        return local
-    }
-
-    private static func freePort() throws -> UInt16 {
-        let probe = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-        defer { close(probe) }
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        address.sin_addr.s_addr = inet_addr("127.0.0.1")
-        var length = socklen_t(MemoryLayout<sockaddr_in>.size)
-        let isBound = withUnsafeMutablePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                bind(probe, $0, length) == 0 && getsockname(probe, $0, &length) == 0
-            }
-        }
-        guard isBound else { throw Failure("cannot find a free local port for the SSH tunnel") }
-        return UInt16(bigEndian: address.sin_port)
-    }
-
-    /// - Parameter forwarding: makes the argument of `ssh -L` from a private directory.
-    /// - Returns: that directory.
-    private static func open(to host: String, forwarding: (String) -> String) throws -> String {
-        var template = Array("/tmp/meshctl-XXXXXX".utf8CString)
-        guard mkdtemp(&template) != nil else {
-            throw Failure("cannot create a directory in /tmp for the SSH tunnel")
-        }
-        let folder = String(
-            decoding: template.dropLast().map(UInt8.init(bitPattern:)), as: UTF8.self)
-        let output = try start(["sh", "-c", script, "sh", folder, host, forwarding(folder)])
-        guard try output.read(upTo: 6) == Array("ready\n".utf8) else {
-            throw Failure(
-                "cannot open an SSH tunnel to \(host); check that you can log in there with ssh",
-                code: 69)
-        }
-        return folder
-    }
-
-    /// Starts the shell with a standard input that stays open for as long as this program runs.
-    ///
-    /// It stays in this process group, so that ssh can ask questions at the terminal.
-    ///
-    /// - Returns: its standard output.
-    private static func start(_ words: [String]) throws -> SystemFile {
-        let (input, output) = try (Subprocess.pipe(), Subprocess.pipe())
-        _ = try Subprocess(
-            "/bin/sh", arguments: words,
-            streams: [STDIN_FILENO: input.reader, STDOUT_FILENO: output.writer])
-        _ = Unmanaged.passRetained(input.writer)
-        return output.reader
     }
 }

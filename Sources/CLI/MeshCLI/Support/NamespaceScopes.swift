@@ -16,7 +16,7 @@ struct NamespaceScopes {
     /// The sites among the scopes' audiences, by name.
     var sites: [String] { scopes.compactMap(\.siteName).sorted() }
 
-    /// Lists the scopes of all partitions, or fails before the command has done anything.
+    /// Lists the scopes of all shards, or fails before the command has done anything.
     static func all(of namespace: String, _ client: NodeClient) async throws -> NamespaceScopes {
         let found: NamespaceScopes = try await NamespaceScopes(reachableOf: namespace, client)
         if let gap = found.gap {
@@ -25,7 +25,7 @@ struct NamespaceScopes {
         return found
     }
 
-    /// Lists the scopes of the partitions that respond.
+    /// Lists the scopes of the shards that respond.
     init(reachableOf namespace: String, _ client: NodeClient) async throws {
         var entries: [ScopesView.Entry]
         var gap: String?
@@ -56,7 +56,7 @@ struct NamespaceScopes {
         return Int(clamping: Console.sum(included.map { UInt64(clamping: $0.records) }))
     }
 
-    /// Release 0.2.0 does not mark its digests as partial. It marks its conflicts, which need no
+    /// Version 0.2.0 does not mark its digests as partial. It marks its conflicts, which need no
     /// other grant.
     private static func isDivided(_ namespace: String, at client: NodeClient) async throws -> Bool {
         let mark: Mark = Mark()

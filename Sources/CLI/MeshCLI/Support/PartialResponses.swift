@@ -5,13 +5,13 @@ import MeshClient
 import MeshCore
 import Synchronization
 
-/// Remembers that a response left out some partitions, so that no command then exits with 0.
+/// Remembers that a response left out some shards, so that no command then exits with 0.
 enum PartialResponses {
     private static let ranges: Mutex<String?> = Mutex(nil)
 
     static func note(missing: String) { ranges.withLock { $0 = missing } }
 
-    /// Turns "success" and "not found", which a part of the fleet cannot prove, into "degraded".
+    /// Replaces "success" (0) and "not found" (4) with "degraded" (2) after a partial response.
     static func exitCode(replacing code: Int32) -> Int32 {
         guard code == 0 || code == 4, let missing = ranges.withLock({ $0 }) else { return code }
         Console.complain(
@@ -36,14 +36,14 @@ extension NodeClient {
     }
 }
 
-/// The flag of a command that reads, and can be limited to one partition on purpose.
+/// The flag of a command that reads, and can be limited to one shard on purpose.
 struct PartitionOption: ParsableArguments {
-    @Option(help: "At a partitioned centre, read only what this partition holds.")
+    @Option(help: "At a sharded centre, read only what this shard holds.")
     var partition: String?
 
     func validate() throws {
         if let partition, !Name.isValid(partition) {
-            throw ValidationError("--partition must be the name of a partition, not '\(partition)'")
+            throw ValidationError("--partition must be the name of a shard, not '\(partition)'")
         }
     }
 

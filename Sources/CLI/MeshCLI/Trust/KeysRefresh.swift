@@ -9,7 +9,6 @@ import MeshCrypto
 import MeshSetup
 import MeshTrust
 
-/// `meshctl keys refresh`.
 struct KeysRefresh: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "refresh", abstract: "Update an old copy of the key directory from the mesh.",
@@ -34,7 +33,7 @@ struct KeysRefresh: AsyncParsableCommand {
 
     @OptionGroup var connection: Connection
     @OptionGroup var keys: KeysOption
-    @Option(help: "Record the ticket of a server: SITE/NAME or a node ID. Repeatable.")
+    @Option(help: "Record the ticket of a server: SITE/NAME or a server ID. Repeatable.")
     var include: [String] = []
     @Flag(help: "Record the ticket of every server.") var all: Bool = false
     @Option(help: "Confirm --all without a prompt by repeating the mesh's name.")

@@ -8,17 +8,17 @@ import MeshIdentity
 import MeshProcess
 internal import Synchronization
 
-/// The passphrase of a folder of keys: asked for at the terminal, or read from a file.
+/// Encrypts and decrypts key files with a passphrase from a prompt or a file.
 enum Passphrase {
-    /// Names a file with the passphrase, for scripts.
+    /// The environment variable with which a script names a passphrase file.
     static let variable = "MESH_PASSPHRASE_FILE"
 
-    /// The last one that fitted: new keys of the folder are sealed under it too.
+    /// The passphrase that was last chosen or accepted. New keys are encrypted with it too.
     private static let known = Mutex<[UInt8]?>(nil)
 
-    /// Has a new folder sealed, where somebody is there to say under what.
+    /// Obtains the passphrase for a new key directory.
     ///
-    /// - Returns: whether it is.
+    /// - Returns: false if there is neither a passphrase file nor a terminal.
     static func choose() throws -> Bool {
         if let told = try fromFile() {
             known.withLock { $0 = told }
@@ -44,7 +44,7 @@ enum Passphrase {
         return first
     }
 
-    /// A secret as it lies in the folder.
+    /// Encrypts a secret with the cached passphrase, or returns it unchanged if there is none.
     static func seal(_ secret: [UInt8]) throws -> [UInt8] {
         guard let known = known.withLock({ $0 }) else { return secret }
         do { return try SealedBytes.seal(secret, under: known) } catch {
@@ -52,7 +52,7 @@ enum Passphrase {
         }
     }
 
-    /// A secret of the folder, whether it is sealed or not.
+    /// Decrypts the content of a key file, or returns it unchanged if it is not encrypted.
     static func open(_ bytes: [UInt8], _ path: String) throws -> [UInt8] {
         guard SealedBytes.isSealed(bytes) else { return bytes }
         if let known = known.withLock({ $0 }),
@@ -99,10 +99,10 @@ enum Passphrase {
         return try ask("passphrase for \(path): ")
     }
 
-    /// What Ctrl-C types.
+    /// The byte that Ctrl-C sends.
     private static let interrupt: UInt8 = 3
 
-    /// Reads a line that the terminal does not show.
+    /// Reads a line with echo turned off.
     private static func ask(_ prompt: String) throws -> [UInt8] {
         StandardStream.errors.write(prompt.visible.utf8)
         var shown = termios()
@@ -110,7 +110,7 @@ enum Passphrase {
             throw Failure("cannot prompt for the passphrase: standard input is not a terminal")
         }
         var hidden = shown
-        // An interrupt ends the line, so that the terminal shows again what is typed.
+        // Ctrl-C ends the line instead of killing the process, so that echo is always restored.
         hidden.c_lflag &= ~tcflag_t(ECHO | ISIG)
         withUnsafeMutableBytes(of: &hidden.c_cc) { $0[Int(VEOL)] = interrupt }
         tcsetattr(STDIN_FILENO, TCSAFLUSH, &hidden)

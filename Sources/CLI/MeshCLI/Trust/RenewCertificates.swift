@@ -16,7 +16,7 @@ struct RenewCertificates: AsyncParsableCommand {
 
             Run this daily from a timer. It needs the admin socket of a central server, and \
             tls.crt and tls.key in the key directory. It exits 2 if a certificate \
-            cannot be renewed, if a revoked server may have its key, or if a partition does not \
+            cannot be renewed, if a revoked server may have its key, or if a shard does not \
             respond.
 
             Examples:

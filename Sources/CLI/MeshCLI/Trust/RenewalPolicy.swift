@@ -48,7 +48,7 @@ struct RenewalPolicy {
         let lead: Int64 =
             withinDays.map { Int64($0) * Self.day }
             ?? max((latest.notAfter - latest.notBefore) / 3, Self.leadMin)
-        // A server leaves a renewal that is dated in the future only for another renewal.
+        // A server that presents a postdated renewal replaces it only with another renewal.
         let isPostdated: Bool =
             latest == original && installed.servers.contains { $0.presented.notBefore > now }
         guard latest.notAfter - now < lead || isPostdated else { return .keep }

@@ -6,16 +6,19 @@ import MeshClient
 import MeshCore
 import MeshTrust
 
-/// Makes revocations of what a server says that would stand.
+/// Signs and submits the revocation of a server.
+///
+/// A revocation has a cutoff for each of that server's logs. Writes up to the cutoff remain valid,
+/// and later ones are discarded. The connected server proposes the cutoffs in a plan.
 struct RevocationSigner {
     let folder: KeyFolder
     let reason: String
-    /// Lets others be members that joined with the same ticket.
+    /// Whether other servers that joined with the same ticket remain members.
     var keepsTicket = false
-    /// Revokes also where nothing would stand.
+    /// Whether to proceed even if all of the server's writes would be discarded.
     var erases = false
 
-    /// How far each log stands: the server's word, within what a revocation can say.
+    /// Converts the plan to cutoffs. Only their format can be checked; the values are trusted.
     func cuts(of plan: RevocationPlanView) throws -> [Revocation.Cut] {
         let cuts = try plan.logs.filter { $0.through > 0 }.map { log -> Revocation.Cut in
             guard let scope = Scope(log.scope), let life = UInt64(log.life, radix: 16) else {
@@ -36,14 +39,14 @@ struct RevocationSigner {
         return cuts.sorted()
     }
 
-    /// Signs the revocation of the node of some certificates: several where it has many logs.
+    /// Signs the revocation, split into several documents if the server has many logs.
     func sign(_ cuts: [Revocation.Cut], of victim: [Certificate]) throws -> [Revocation] {
         let (key, mesh) = try folder.revokeKey()
         let now = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
         guard let node = victim.first?.node else {
             throw Failure("cannot sign a revocation without the server's certificate")
         }
-        // A copy of any of its tickets makes no member any more.
+        // Cancelling its tickets prevents anybody from joining with a copy.
         let tickets = Set(victim.map(\.ticket.serial)).prefix(Revocation.serialsMax)
         let serials = keepsTicket ? [] : Array(tickets)
         return Revocation.shares(of: cuts, reason: reason).map { share in
@@ -53,9 +56,9 @@ struct RevocationSigner {
         }
     }
 
-    /// Brings the documents of one server in; each counts by itself.
+    /// Submits the documents of one revocation. Each takes effect independently.
     ///
-    /// - Returns: whether one was not known.
+    /// - Returns: whether any was new to the server.
     func bring(
         _ revocations: [Revocation], of name: String, to client: NodeClient
     ) async throws -> Bool {
@@ -72,7 +75,7 @@ struct RevocationSigner {
         return isNew
     }
 
-    /// Refuses a revocation after which nothing of the server stands, unless that is meant.
+    /// Fails if the revocation would discard all of the server's writes, unless `erases` is set.
     func refuseEmpty(_ cuts: [Revocation.Cut], of name: String) throws {
         guard cuts.isEmpty, !erases else { return }
         throw Failure(

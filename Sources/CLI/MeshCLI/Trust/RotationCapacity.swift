@@ -4,7 +4,8 @@ import MeshAPI
 import MeshClient
 import MeshTrust
 
-/// Checks that the fleet can read the retained-signature list of a rotation.
+/// Checks that all servers can read a key rotation's allowlist: the list of documents whose
+/// signature by the retired key remains valid. Old versions accept fewer entries.
 struct RotationCapacity {
     private static let legacyReleases: Set<String> = ["0.1.0", "0.2.0"]
 
@@ -31,7 +32,7 @@ struct RotationCapacity {
         }
         guard status.role == "central" || isForced else {
             throw Failure(
-                "\(cause); nothing was done. Only a central server knows every server's release, so run this there, or pass --force"
+                "\(cause); nothing was done. Only a central server knows every server's version, so run this there, or pass --force"
             )
         }
         let outdated: [String]
@@ -51,7 +52,7 @@ struct RotationCapacity {
         }
     }
 
-    /// The members that no partition knows to be upgraded.
+    /// The members that no shard knows to be upgraded.
     private static func outdatedServers(_ partitions: PartitionClients) async throws -> [String] {
         var peers: [PeerView] = []
         for client in partitions.all { peers += try await client.peers().peers }

@@ -4,7 +4,9 @@ import MeshCore
 import MeshCrypto
 import MeshTrust
 
-/// The mesh secrets of a key directory. Epochs that another copy has rotated to may be missing.
+/// The mesh secrets (pre-shared keys of the link handshake) in a key directory, by epoch.
+///
+/// Epochs that were created from another copy of the directory may be missing.
 struct SecretHistory {
     /// The name of the file of signed changes, in a key directory and in a data directory.
     static let file: String = "secrets"

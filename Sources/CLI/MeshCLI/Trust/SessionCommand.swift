@@ -4,7 +4,6 @@ import ArgumentParser
 import MeshAPI
 import MeshClient
 
-/// `meshctl session`.
 struct SessionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "session", abstract: "Pair phones with the console, and list and revoke them.",
@@ -39,7 +38,7 @@ struct SessionCommand: AsyncParsableCommand {
             do { pairing = try await client.pair(request) } catch let problem
                 as Problem where problem.status == 404
             {
-                throw Failure("this server's release cannot pair phones; upgrade it")
+                throw Failure("this server's version cannot pair phones; upgrade it")
             }
             guard let link = pairing.links.first else {
                 throw Failure("the server's response contains no link")

@@ -106,9 +106,9 @@ extension KeyFolder {
     }
 }
 
-/// By what an app calls a server.
+/// A validated host name or IP address at which clients reach a server.
 struct AppHost {
-    /// As a certificate has it.
+    /// In OpenSSL's syntax, such as `DNS:shop1.example` or `IP:10.1.2.50`.
     let name: String
 
     init?(_ text: String) {
@@ -128,20 +128,20 @@ struct AppHost {
     }
 }
 
-/// The operator's authority for certificates of TLS, made and used by `openssl`.
+/// The operator's TLS certificate authority, which is driven through the `openssl` program.
 struct TLSAuthority {
     private let folder: KeyFolder
 
-    /// Takes the authority of a folder, or makes it.
+    /// Opens the authority in a key directory, and creates it on first use.
     init(_ folder: KeyFolder) throws {
         self.folder = folder
-        // Nobody is to have keys of a mesh here by a typing mistake.
+        // Reading the root document fails for a mistyped path, before any key is written there.
         let mesh: String = try folder.root().name
         if FileManager.default.fileExists(atPath: "\(folder.path)/tls.key") {
             try Self.encryptPlainKey(in: folder)
             return
         }
-        // Opening a key makes its passphrase that of the new one.
+        // Decrypting an existing key caches its passphrase, which then encrypts the new key.
         if let name = try folder.encryptedKeyName() { _ = try folder.readSecret(name) }
         let key = try Self.newKey()
         let certificate = try Self.request(
@@ -160,7 +160,7 @@ struct TLSAuthority {
         return try folder.readSecret("tls.key")
     }
 
-    /// Earlier releases left the key in plain text. A script without the passphrase still works.
+    /// Earlier versions left the key in plain text. A script without the passphrase still works.
     private static func encryptPlainKey(in folder: KeyFolder) throws {
         guard !SealedBytes.isSealed(try folder.read("tls.key")),
             let other = try folder.encryptedKeyName()
@@ -194,7 +194,7 @@ struct TLSAuthority {
                 "extendedKeyUsage": "serverAuth", "authorityKeyIdentifier": "keyid",
                 "subjectAltName": Set(names.map(\.name)).sorted().joined(separator: ","),
             ], signedBy: "\(folder.path)/tls.crt", of: path + ".new")
-        // The server takes the two once they belong together.
+        // A server reloads the two files only once they match.
         try DataDirectory.write(key, to: path, mode: 0o600)
         try DataDirectory.write(certificate, to: "\(file).crt", mode: 0o644)
     }
@@ -203,16 +203,18 @@ struct TLSAuthority {
         try openssl(["genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256"], [])
     }
 
+    /// Creates a certificate with `openssl req`.
+    ///
     /// - Parameters:
-    ///   - key: the one that signs.
-    ///   - issuer: the certificate of whoever signs, as a file; nil where the key signs its own.
-    ///   - subject: the key that is certified then, as a file.
+    ///   - key: the private key that signs.
+    ///   - issuer: the path of the signer's certificate; nil for a self-signed certificate.
+    ///   - subject: the path of the key to certify, if there is an issuer.
     private static func request(
         for name: String, days: Int, key: [UInt8], _ extensions: [String: String],
         signedBy issuer: String? = nil, of subject: String? = nil
     ) throws -> [UInt8] {
         var lines = ["[req]", "distinguished_name=name", "prompt=no", "x509_extensions=more"]
-        // A name has 64 bytes at most there; clients look at subjectAltName.
+        // A common name is limited to 64 bytes. Clients check subjectAltName instead.
         lines += ["[name]", "CN=\(name.prefix(64))", "[more]", "subjectKeyIdentifier=hash"]
         lines += extensions.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
         let settings = FileManager.default.temporaryDirectory.path + "/meshctl-\(UUID()).cnf"
@@ -228,7 +230,7 @@ struct TLSAuthority {
         return try openssl(words, key)
     }
 
-    /// Runs `openssl`; keys go through its standard input, not over a disk.
+    /// Runs `openssl`. The signing key goes through standard input, so that it stays off the disk.
     private static func openssl(_ words: [String], _ input: [UInt8]) throws -> [UInt8] {
         let (code, output, errors) = try Subprocess.run(["openssl"] + words, input: input)
         if code == 127 {

@@ -4,14 +4,12 @@ import ArgumentParser
 import FoundationEssentials
 import MeshClient
 
-/// Tokens of a site's apps.
 struct TokenCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "token", abstract: "Create, list and revoke API tokens.",
         discussion: "A token is valid on every server of its site once it has replicated there.",
         subcommands: [Create.self, ListAll.self, Revoke.self])
 
-    /// Of which site.
     struct Site: ParsableArguments {
         @Option(
             help:
@@ -63,14 +61,14 @@ struct TokenCommand: AsyncParsableCommand {
                 throw Failure("the server's response contains no token secret")
             }
             do { try SecretFile.write(secret, to: out) } catch {
-                // Nobody has it, and its name is to be free.
+                // The secret is lost, so revoke the token to free its name.
                 do { try await client.revokeToken(name ?? file, site: site.site) } catch {
                     Console.complain(
                         "cannot revoke the unused token '\(name ?? file)'; revoke it yourself")
                 }
                 throw error
             }
-            // It may be made later, or be known at the token's site alone.
+            // Only warn: the namespace may be created later, or be known only at the token's site.
             guard let known = try? await client.namespaces().namespaces.map(\.name) else { return }
             for namespace in Set(allow.map { String($0.prefix { $0 != ":" }) }).sorted()
             where namespace != "*" && !namespace.hasPrefix("_") && !known.contains(namespace) {

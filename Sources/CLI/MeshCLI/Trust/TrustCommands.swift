@@ -9,7 +9,6 @@ import MeshReplication
 import MeshSetup
 import MeshTrust
 
-/// Takes a server out of the mesh, whether it agrees or not.
 struct Revoke: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "revoke", abstract: "Shut out a stolen server. This can destroy its writes.",
@@ -29,7 +28,7 @@ struct Revoke: AsyncParsableCommand {
             With --since, only earlier writes are kept. Their timestamps come from the revoked \
             server's clock, which an attacker may have set back, so review what remains. Token \
             revocations, namespace policies, erasures and group changes are kept if \
-            another server of release 0.3.0 or later has received them.
+            another server of version 0.3.0 or later has received them.
 
             The server's tickets are cancelled too, which removes any other server that joined \
             with a copy of one. If you are revoking the copy, use --keep-ticket to keep your own \
@@ -43,7 +42,7 @@ struct Revoke: AsyncParsableCommand {
             """)
 
     @OptionGroup var connection: Connection
-    @Argument(help: "The server: NAME, SITE/NAME, its node ID or the name of its ticket.")
+    @Argument(help: "The server: NAME, SITE/NAME, its ID or the name of its ticket.")
     var node: String
     @OptionGroup var keys: KeysOption
     @Option(help: "The reason, which 'meshctl why' shows.") var reason = ""
@@ -100,14 +99,15 @@ struct Revoke: AsyncParsableCommand {
             try signer.refuseEmpty(cuts, of: node)
             try Console.demand(victim.ticket.node, given: confirm, to: "revoke it")
             if confirm != nil { break }
-            // Somebody may have thought for long: what has come meanwhile is shown, and asked for.
+            // Writes that arrived while the prompt was waiting change the plan, so confirm again.
             let now = try await client.revocationPlan(victim.node.description, since: time)
             if try signer.cuts(of: now) == cuts { break }
             Console.line("The server's state changed while waiting for confirmation:")
         }
         let documents = try signer.sign(cuts, of: certificates)
         let name = victim.ticket.node
-        // With the first of several it links with nobody any more, and keeps the others to itself.
+        // A server stops linking after the first document that revokes it, so it could not
+        // replicate the others.
         if isSelf, documents.count > 1 {
             throw Failure(
                 "\(name) is the connected server; run this against another server (--url)")
@@ -167,7 +167,7 @@ struct Revoke: AsyncParsableCommand {
         }
     }
 
-    /// The server says what it likes: a sum ends with the range.
+    /// Saturates instead of trapping, because the counts come from an untrusted server.
     private static func sum(_ counts: [UInt64]) -> UInt64 {
         counts.reduce(0) { sum, count in
             let (next, isOver) = sum.addingReportingOverflow(count)
@@ -183,7 +183,7 @@ struct Revoke: AsyncParsableCommand {
 
     private func show(_ plan: RevocationPlanView, of victim: Certificate) {
         Console.line("Writes that will be kept, according to the connected server:")
-        // A server has a log for each day on which it was switched on.
+        // A server has a log for each scope and writer generation, so they are summed by scope.
         let rows = Dictionary(grouping: plan.logs, by: \.scope).sorted { $0.key < $1.key }.map {
             scope, logs in
             let (through, known) = (Self.sum(logs.map(\.through)), Self.sum(logs.map(\.known)))
@@ -231,7 +231,6 @@ struct Revoke: AsyncParsableCommand {
     }
 }
 
-/// Revocations by hand: for sites that no line reaches.
 struct TrustCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "trust",
@@ -328,7 +327,8 @@ struct TrustCommand: AsyncParsableCommand {
             Console.complain("new revocations: \(count) of \(view.revocations.count)")
         }
 
-        /// First of all, since later documents may be by keys that only it names.
+        /// The root document goes first, because it may introduce the keys that signed the
+        /// revocations.
         private func bring(_ text: String, _ client: NodeClient) async throws {
             guard let bytes = Hex.decode(text), let root = try? RootDocument(carried: bytes) else {
                 throw Failure("\(file): the root document is malformed")

@@ -6,9 +6,9 @@ import MeshClient
 /// Gives a locked server its storage key, over a link or by a one-time code.
 struct Unlock: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "unlock", abstract: "Release the escrowed key of a locked, encrypted server.",
+        commandName: "unlock", abstract: "Give a locked, encrypted server its escrowed key.",
         discussion: """
-            A server that joined with --encrypted (--sealed) fetches its key from another server \
+            A server that joined with --encrypted fetches its key from another server \
             at every start. A server on the same LAN supplies it automatically. A central server \
             supplies it only after this command, because a stolen server could connect from \
             anywhere. First confirm with someone on site that the server is there. If it was \
@@ -29,7 +29,7 @@ struct Unlock: AsyncParsableCommand {
             """)
 
     @OptionGroup var connection: Connection
-    @Argument(help: "The server: NAME, SITE/NAME or its node ID. Required except with --code.")
+    @Argument(help: "The server: NAME, SITE/NAME or its ID. Required except with --code.")
     var server: String?
     @Option(
         help:
@@ -113,7 +113,7 @@ struct Unlock: AsyncParsableCommand {
     private func release(_ server: String, at client: NodeClient) async throws {
         let name = server.split(separator: "/").last.map(String.init) ?? server
         if challenge != nil { await warnIfRunning(server, at: client) }
-        try Console.demand(name, given: confirm, to: "release the key of \(server)")
+        try Console.demand(name, given: confirm, to: "send the key of \(server)")
         if let challenge {
             Console.line(try await issue(for: server, challenge: challenge, at: client))
             return Console.complain(

@@ -7,13 +7,13 @@ import MeshContent
 import MeshCore
 import MeshProcess
 
-/// What the views of content share: which channels, and how they are printed.
+/// The arguments that `content list` and `content status` share.
 struct ContentLook: ParsableArguments {
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
     @Argument(help: "Show only this channel.") var channel: String?
 
-    /// Prints once, or again and again; exit code 4 where the channel is not known.
+    /// Fetches and prints the channels. Exits with 4 if the selected channel is unknown.
     func show(
         table: (ContentView) -> Void, verdict: (ContentView) -> ExitCode
     ) async throws {
@@ -31,7 +31,6 @@ struct ContentLook: ParsableArguments {
     }
 }
 
-/// Reads everything that is served.
 struct Verify: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
@@ -58,7 +57,6 @@ struct Verify: AsyncParsableCommand {
     }
 }
 
-/// What a release changed.
 struct Diff: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "diff", abstract: "Show which files differ between two releases of a channel.",
@@ -113,28 +111,5 @@ extension Array {
         var result: [T] = []
         for element in self { result.append(try await body(element)) }
         return result
-    }
-}
-
-/// A line that is written again and again, on a terminal only.
-final class ProgressBar {
-    private let label: String
-    private let total: UInt64?
-    private var last: UInt64 = 0
-
-    init(_ label: String, of total: UInt64? = nil) {
-        self.label = label
-        self.total = total
-    }
-
-    func show(_ bytes: UInt64) {
-        guard Console.isErrorTerminal, bytes &- last > 8 << 20 || bytes == total else { return }
-        last = bytes
-        let share = total.map { " of \(Console.size($0))" } ?? ""
-        StandardStream.errors.write("\r\(label) \(Console.size(bytes))\(share)\u{1B}[K".utf8)
-    }
-
-    func end() {
-        if Console.isErrorTerminal { StandardStream.errors.write("\r\u{1B}[K".utf8) }
     }
 }

@@ -9,7 +9,7 @@ import MeshCore
 import MeshCrypto
 import MeshTrust
 
-/// A folder on a publisher's machine, cut into chunks.
+/// A directory that is being published, with its files split into content-defined chunks.
 struct ContentFolder {
     struct Source {
         let place: Int
@@ -26,7 +26,7 @@ struct ContentFolder {
     /// The file that is also published as the fallback page.
     private let fallback: String?
 
-    /// Walks a folder: regular files only, the executable bit kept, links refused or left out.
+    /// Reads and hashes the regular files. Of their modes, only the executable bit is kept.
     ///
     /// - Parameter progress: called with the bytes read so far.
     init(_ root: String, channel: String, options: FolderOptions, progress: (UInt64) -> Void) throws
@@ -48,7 +48,7 @@ struct ContentFolder {
             )
         }
         let list = Manifest(channel: channel, files: files)
-        // What every server would refuse is refused here, with the same words.
+        // Decoding applies the same validation as a server, with the same error messages.
         do throws(ContentRefusal) { manifest = try Manifest(decoding: list.encoded) } catch {
             throw Failure("cannot publish \(root): \(error)")
         }
@@ -108,7 +108,7 @@ struct ContentFolder {
             path: path, isExecutable: status.st_mode & 0o100 != 0, chunks: chunks)
     }
 
-    /// - Returns: whether there was more.
+    /// - Returns: false at the end of the file.
     private static func fill(_ buffer: inout [UInt8], _ handle: CInt, path: String) throws -> Bool {
         let size = 4 << 20
         var failed = false
@@ -122,7 +122,7 @@ struct ContentFolder {
         return !more.isEmpty
     }
 
-    /// The bytes of a chunk, checked: a file that changed meanwhile is not published half old.
+    /// Reads a chunk again and checks its hash, in case the file has changed since it was hashed.
     func chunk(_ place: Int) throws -> [UInt8] {
         let chunk = layout.chunks[place]
         guard let position = layout.positions[place].first else { return [] }
@@ -138,90 +138,5 @@ struct ContentFolder {
             throw Failure("\(path) changed during the upload; publish again")
         }
         return bytes
-    }
-}
-
-extension KeyFolder {
-    /// Every signing key in the folder whose file begins so.
-    func signingKeys(_ prefix: String) throws -> [SigningKey] {
-        let names = try FileManager.default.names(in: path)
-        return try names.filter { $0.hasPrefix(prefix) && $0.hasSuffix(".key") }.sorted().map {
-            guard let seed = Bytes32(try readSecret($0)) else {
-                throw Failure("\(path)/\($0) is not a valid key file")
-            }
-            return SigningKey(seed: seed, isGuarded: true)
-        }
-    }
-
-    /// Makes new publish keys for a channel and has the root keys in the folder sign its charter.
-    func makeCharter(
-        _ channel: String, epoch: UInt32, publishers: Int, threshold: Int
-    ) throws -> Charter {
-        let root = try root()
-        let roots = try rootKeys(of: root, for: "creating publish keys for '\(channel)'")
-        let keys = try (0..<publishers).map { _ in try Self.newKey() }
-        for (index, key) in keys.enumerated() {
-            try writeSecret(key.seed.array, "publish-\(channel)-\(epoch)-\(index + 1).key")
-        }
-        let charter = Charter(
-            channel: channel, epoch: epoch, threshold: UInt8(threshold),
-            keys: keys.map(\.publicKey.id), root: root, signers: roots)
-        var writer = WireWriter()
-        charter.encode(to: &writer)
-        try write(writer.bytes, "charter-\(channel)")
-        Console.complain(
-            "created the publish keys of channel '\(channel)': \(path)/publish-\(channel)-\(epoch)-*.key"
-        )
-        return charter
-    }
-
-    /// The channels whose charters lie in the folder.
-    func channels() throws -> [String] {
-        let names = try FileManager.default.names(in: path)
-        return names.filter { $0.hasPrefix("charter-") }.map { String($0.dropFirst(8)) }.sorted()
-    }
-
-    /// The charter that lies in the folder; nil if there is none.
-    func charter(_ channel: String) throws -> Charter? {
-        let file = "charter-\(channel)"
-        guard FileManager.default.fileExists(atPath: "\(path)/\(file)") else { return nil }
-        var reader = WireReader(try read(file))
-        do { return try Charter(from: &reader, root: try root()) } catch {
-            throw Failure("\(path)/\(file): \(error)")
-        }
-    }
-
-    /// The number for the next release of a channel, which is noted beside the keys before it is
-    /// signed: a server that hides releases can't have one number signed twice.
-    ///
-    /// - Parameters:
-    ///   - latest: the newest release that the server shows.
-    ///   - isKept: whether the number will be used.
-    func nextRelease(
-        of channel: String, _ charter: Charter, after latest: ReleaseNumber?, isKept: Bool = true
-    ) throws -> ReleaseNumber {
-        let name = "last-release-\(channel)"
-        var last: ReleaseNumber?
-        if FileManager.default.fileExists(atPath: "\(path)/\(name)") {
-            let text = String(decoding: try read(name), as: UTF8.self)
-            last = ReleaseNumber(text.stripped)
-            guard last != nil else {
-                throw Failure(
-                    "\(path)/\(name) is corrupt; write the newest release number into it, such as 1.4"
-                )
-            }
-        }
-        let versions = [last, latest].compactMap(\.self).filter { $0.epoch == charter.epoch }
-            .map(\.version)
-        let version = versions.max() ?? 0
-        guard version < .max - 3 else {
-            throw Failure(
-                "channel '\(channel)' has used all release numbers of epoch \(charter.epoch); run 'meshctl content rotate'"
-            )
-        }
-        // The number between two publications is for the way back that is signed with each.
-        let number = ReleaseNumber(epoch: charter.epoch, version: version / 2 * 2 + 2)
-        if isKept { try write(Array("\(number)\n".utf8), name) }
-        return number
     }
 }

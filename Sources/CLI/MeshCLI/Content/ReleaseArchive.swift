@@ -8,16 +8,16 @@ import MeshContent
 import MeshCore
 import MeshCrypto
 
-/// A release in one file: what a stick carries to a site whose line is too thin.
+/// The file format in which a release is carried to a site with a slow WAN link or none.
 ///
-/// `"MESHREL1"`, `long` signed release, `long` manifest, then the chunks in the order of their
-/// places. Everything in it proves itself, so whoever carries it need not be trusted.
+/// The file holds `"MESHREL1"`, the signed release and the manifest (each after a 32-bit length),
+/// and then the chunks in index order. The signature and hashes cover everything, so the courier
+/// need not be trusted.
 private enum Carried {
     static let magic = Array("MESHREL1".utf8)
     static let step = 64
 }
 
-/// Writes a release into a file.
 struct ContentExport: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "export", abstract: "Write the newest release of a channel to one file.",
@@ -74,7 +74,6 @@ struct ContentExport: AsyncParsableCommand {
     }
 }
 
-/// Gives a node what a file carries.
 struct ContentImport: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",

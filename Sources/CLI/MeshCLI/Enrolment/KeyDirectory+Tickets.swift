@@ -9,9 +9,9 @@ import MeshSetup
 import MeshTrust
 
 extension KeyFolder {
-    /// Makes a ticket and writes it; a later one under a name takes the name over.
+    /// Issues a ticket and writes it to a file. A later ticket for the same name supersedes it.
     ///
-    /// - Parameter warns: whether to say so where there was an earlier one.
+    /// - Parameter warns: whether to warn if the name already has a ticket.
     func makeTicket(_ order: TicketOrder, to out: String, warns: Bool = false) throws {
         let earlier = try issuedTickets().last { $0.site == order.site && $0.node == order.node }
         let file = try makeTickets([order])[0]
@@ -25,7 +25,7 @@ extension KeyFolder {
         )
     }
 
-    /// Makes tickets, one for each order, and notes them before anybody can have one.
+    /// Issues one ticket for each order. They are recorded in the directory before being returned.
     func makeTickets(_ orders: [TicketOrder]) throws -> [TicketFile] {
         try Sodium.start()
         let root = try root()
@@ -41,7 +41,7 @@ extension KeyFolder {
         return files
     }
 
-    /// The times for the next tickets. The last is noted beside the keys before a ticket is made.
+    /// Allocates increasing timestamps, and saves the last one before any ticket is signed.
     private func ticketTimes(_ count: Int) throws -> [UInt64] {
         let (clock, now) = (SigningClock(.ticket, in: self), SigningClock.now)
         var last: UInt64? = try clock.last()

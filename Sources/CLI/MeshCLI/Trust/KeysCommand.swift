@@ -10,7 +10,6 @@ import MeshCrypto
 import MeshSetup
 import MeshTrust
 
-/// The life of the mesh's own keys.
 struct KeysCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "keys", abstract: "Inspect and rotate the mesh's keys.",
@@ -75,7 +74,7 @@ struct KeysCommand: AsyncParsableCommand {
             } catch { Console.line("server:   unknown: \(Self.reason(error))") }
         }
 
-        /// What is so, or why it is not known.
+        /// Returns the result of `body`, or the message of its error.
         private static func text(_ body: () throws -> String) -> String {
             do { return try body() } catch { return reason(error) }
         }
@@ -114,7 +113,7 @@ struct KeysCommand: AsyncParsableCommand {
 }
 
 extension NodeClient {
-    /// Hands a root document over, and waits until the server serves by it.
+    /// Submits a root document, and waits until the server uses it.
     func take(_ root: RootDocument, within seconds: Int) async throws {
         let answer = try await minimalRoot(submitting: root.carried)
         guard answer.isNew == true else {
@@ -189,7 +188,6 @@ extension NodeClient {
 }
 
 extension KeysCommand {
-    /// A further version of the root document.
     struct Rotate: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rotate", abstract: "Replace one of the mesh's keys.",
@@ -210,7 +208,7 @@ extension KeysCommand {
                 appears as an unused ticket, so keep it with --include. If you miss it, rotate \
                 again with --include: it is readmitted and delivers its writes.
 
-                Releases before 0.3.0 cannot read a rotation that keeps more than 16,384 \
+                Versions before 0.3.0 cannot read a rotation that keeps more than 16,384 \
                 documents, so it is refused while any server may run one.
 
                 Roles:
@@ -240,7 +238,7 @@ extension KeysCommand {
         @Option(
             name: [.customLong("include"), .long],
             help:
-                "Keep a server or an unused ticket: SITE/NAME, a node ID or a ticket name. Repeatable."
+                "Keep a server or an unused ticket: SITE/NAME, a server ID or a ticket name. Repeatable."
         )
         var also: [String] = []
         @Option(
@@ -273,7 +271,7 @@ extension KeysCommand {
             let signers = try folder.rootKeys(of: root, for: "a new root document")
             while true {
                 try Console.demand(root.name, given: confirm, to: "retire the \(role.rawValue) key")
-                // Somebody may have thought for long: what has come meanwhile is asked for too.
+                // Documents that arrived while the prompt was waiting need confirmation too.
                 let now = try await look(client, folder, root: root)
                 if now.stands == survey.stands { break }
                 survey = now
@@ -364,7 +362,7 @@ extension KeysCommand.Rotate {
             return key
         }
         switch role {
-        case .secret: preconditionFailure("the secret is none of the root document's keys")
+        case .secret: preconditionFailure("the secret is not a key of the root document")
         case .enrol: enrol = [try make("enrol-\(number).key").publicKey.id]
         case .revoke: revoke = [try make("revoke-\(number).key").publicKey.id]
         case .root:

@@ -8,13 +8,12 @@ import MeshCore
 import MeshProcess
 import MeshTrust
 
-/// What commands that hold keys believe: what the mesh's keys have signed, and of a server's other
-/// words only what they show and a person confirms. The article `TrustDocuments` lists it.
+/// A command that signs does not trust the connected server. It accepts only what the mesh's keys
+/// have signed, or what the operator has seen and confirmed. See the article `TrustDocuments`.
 extension KeyFolder {
-    /// The certificates of a server, as another server has them, verified up to the root document
-    /// in the folder.
+    /// Fetches a server's certificates and verifies them against the directory's root document.
     ///
-    /// - Throws: where the server that is asked names one that is not called `subject`.
+    /// - Throws: if the response is about a server other than `subject`.
     func certificates(
         of subject: String, from client: NodeClient
     ) async throws -> (newest: Certificate, all: [Certificate]) {
@@ -56,44 +55,5 @@ extension KeyFolder {
             )
         }
         return (newest, all)
-    }
-}
-
-extension Console {
-    /// Says who a server is, by its certificate.
-    static func show(_ certificate: Certificate) {
-        show(certificate.ticket)
-        Console.line("identity:  \(certificate.node)")
-    }
-
-    static func show(_ ticket: Ticket) {
-        Console.line("server:    \(ticket.site)/\(ticket.node)")
-        Console.line(
-            "role:      \(ticket.isCentral ? "central (can write policies and content)" : "edge")"
-        )
-        if ticket.partition != nil { Console.line("range:     \(ticket.servedRange ?? .all)") }
-        if !ticket.groups.isEmpty {
-            Console.line("groups:    \(ticket.groups.joined(separator: ", "))")
-        }
-    }
-
-    /// Has the operator type a server's name: what keys sign can't be taken back.
-    ///
-    /// - Parameter given: the name, where the command line gave it.
-    static func demand(_ name: String, given: String?, to act: String, allowsNoInput: Bool = false)
-        throws
-    {
-        if let given {
-            guard given == name else {
-                throw Failure("--confirm must be '\(name)'; nothing was done")
-            }
-            return
-        }
-        StandardStream.errors.write("type '\(name)' to \(act): ".utf8)
-        let answer = readLine()
-        if answer == nil, allowsNoInput, isatty(STDIN_FILENO) == 0 { return }
-        guard answer?.stripped == name else {
-            throw Failure("not confirmed; nothing was done")
-        }
     }
 }

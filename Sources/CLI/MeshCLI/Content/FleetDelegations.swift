@@ -5,11 +5,14 @@ import MeshClient
 import MeshContent
 import MeshTrust
 
-/// Finds the publish keys in use. A release for one site exists only in that site's partition.
+/// Collects the publisher delegations in use: the root-signed lists of each channel's publish keys.
+///
+/// A release for one site exists only at that site's shard of the centre, so all shards are
+/// queried.
 struct FleetCharters {
-    /// The charter of each partition's latest release of each channel.
+    /// The delegation in each shard's latest release of each channel.
     private(set) var charters: [Charter] = []
-    /// Why some may be missing.
+    /// The reasons why the result may be incomplete.
     private(set) var gaps: [String] = []
     private var releasesSeen: [String: Set<String>] = [:]
     private let channels: [String]?
@@ -23,7 +26,7 @@ struct FleetCharters {
             as Problem
             where problem.status == 403
         {
-            // A token for content cannot list the partitions, but sees the channels of all.
+            // A token for content cannot list the shards, but sees the channels of all.
             try await read(client, isHome: true)
             return
         }
@@ -37,7 +40,7 @@ struct FleetCharters {
         }
     }
 
-    /// Explains why a request about content failed at another partition.
+    /// Explains why a request about content failed at another shard.
     static func reason(_ error: any Error, at partition: String) -> String {
         (error as? Problem)?.status == 403
             ? "partition \(partition) does not answer for its content here; upgrade it, or run this there"

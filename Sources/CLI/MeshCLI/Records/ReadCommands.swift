@@ -5,35 +5,11 @@ import FoundationEssentials
 import MeshClient
 import MeshIdentity
 
-/// Which namespace's part of which site is meant.
 struct Place: ParsableArguments {
     @Option(help: "The site, in a per-site namespace. Default: the server's own site.")
     var site: String?
 }
 
-/// A secret on its way into a file.
-enum SecretFile {
-    /// Refuses a place where nothing can be written, before there is a secret that would be lost.
-    static func check(_ path: String) throws {
-        let folder = URL(fileURLWithPath: path).deletingLastPathComponent().path
-        guard FileManager.default.isWritableFile(atPath: folder) else {
-            throw Failure(
-                "cannot write \(path): the directory \(folder) does not exist or is not writable")
-        }
-        var isFolder: Bool = false
-        if FileManager.default.fileExists(atPath: path, isDirectory: &isFolder), isFolder {
-            throw Failure("\(path) is a directory; give a file name")
-        }
-    }
-
-    static func write(_ text: String, to path: String) throws {
-        do { try DataDirectory.write(Array((text + "\n").utf8), to: path, mode: 0o600) } catch {
-            throw Failure("\(error)")
-        }
-    }
-}
-
-/// Reads a key.
 struct Get: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "get", abstract: "Print the value of a key.",
@@ -68,7 +44,6 @@ struct Get: AsyncParsableCommand {
     }
 }
 
-/// Lists keys.
 struct List: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List keys and their values.",
@@ -127,7 +102,6 @@ struct List: AsyncParsableCommand {
     }
 }
 
-/// Follows changes.
 struct Watch: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "watch", abstract: "Stream changes as JSON, one per line.",
@@ -156,7 +130,7 @@ struct Watch: AsyncParsableCommand {
 }
 
 extension Place {
-    /// Says where there are records, to whoever finds none at the server's own site.
+    /// After an empty result for the server's own site, names the other sites that have records.
     func hint(of namespace: String, _ client: NodeClient) async {
         guard site == nil, let own = try? await client.status().site,
             let found = try? await NamespaceScopes(reachableOf: namespace, client.quiet)

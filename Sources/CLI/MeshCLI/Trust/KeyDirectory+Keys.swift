@@ -5,12 +5,12 @@ import MeshCore
 import MeshCrypto
 import MeshTrust
 
-/// Which of a folder's files hold the keys that the root document names.
+/// Loads the root document and the private keys that it lists.
 ///
-/// A key is looked for by what it is, not by its file's name alone: where a rotation was cut off
-/// between the document and the files, the old key and the new one lie side by side.
+/// A key is matched by its public key as well as its file name, because an interrupted rotation
+/// leaves the old and the new key side by side.
 extension KeyFolder {
-    /// The root document, with the list of what stands of retired keys.
+    /// The root document, with its allowlist of the signatures by retired keys that remain valid.
     func root() throws -> RootDocument {
         do {
             let root = try RootDocument(decoding: try read("root"))
@@ -26,13 +26,13 @@ extension KeyFolder {
         }
     }
 
-    /// Writes a root document: first the list, without which it says less.
+    /// Writes the allowlist first, because the root document is incomplete without it.
     func write(_ root: RootDocument) throws {
         if let name = root.honoursFile { try write(root.honours.encoded, name) }
         try write(root.encoded, "root")
     }
 
-    /// The mesh's secret with its changes.
+    /// The initial mesh secret (the pre-shared key of the link handshake) and its rotations.
     func secrets(of root: RootDocument) throws -> MeshSecrets {
         var reader = WireReader(try readSecret("mesh.secret"))
         var changes: [SecretDocument] = []
@@ -56,15 +56,15 @@ extension KeyFolder {
         try key("enrol", among: root.enrolKeys).key
     }
 
-    /// The key that signs revocations, and the mesh.
+    /// The key that signs revocations, and the mesh's ID.
     func revokeKey() throws -> (key: SigningKey, mesh: MeshID) {
         let root = try root()
         return (try key("revoke", among: root.revokeKeys).key, root.meshID)
     }
 
-    /// As many root keys as must sign, or more.
+    /// Loads the current root keys, and fails if there are fewer than the signing threshold.
     ///
-    /// - Parameter purpose: what they are needed for, where they are not there.
+    /// - Parameter purpose: what they are needed for, for the error message.
     func rootKeys(of root: RootDocument, for purpose: String) throws -> [SigningKey] {
         let keys = try signingKeys("root-").filter {
             root.current.rootKeys.contains($0.publicKey.id)
@@ -77,7 +77,7 @@ extension KeyFolder {
         return keys
     }
 
-    /// The first key of a role that the root document names, and its file.
+    /// Finds the role's newest key file whose public key is in `publicKeys`.
     func key(
         _ role: String, among named: [Bytes32]
     ) throws -> (key: SigningKey, file: String) {
@@ -96,7 +96,7 @@ extension KeyFolder {
         )
     }
 
-    /// The files of a role, that of the newest version first.
+    /// The names of a role's key files, newest first.
     func names(of role: String) throws -> [String] {
         let all = try FileManager.default.names(in: path)
         func version(_ name: String) -> Int? {

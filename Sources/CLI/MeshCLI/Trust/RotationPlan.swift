@@ -9,10 +9,13 @@ import MeshReplication
 import MeshSetup
 import MeshTrust
 
-/// What the keys of one role have signed so far, as a server shows it and as it verifies, and what
-/// of it is to stand once they are retired.
+/// Decides which signed documents remain valid when a key is rotated.
+///
+/// A signature has no trustworthy date, so the next root document carries an allowlist of the
+/// documents that the retired key signed legitimately. This type builds that list from what the
+/// connected server reports, and prints it for the operator to review.
 struct Survey {
-    /// One document, by what people call it: a server by its identity, any other by its hash.
+    /// A document in the printed list, named by its node ID, ticket name or hash.
     private struct Line: Hashable, Comparable {
         let name: String
         let text: String
@@ -26,11 +29,11 @@ struct Survey {
 
     let role: KeysCommand.Rotate.Role
     let root: RootDocument
-    /// The tickets that the folder's note names.
+    /// The tickets that the key directory has recorded.
     let issued: [IssuedTicket]
-    /// Whether every certificate stands that the server shows.
+    /// Whether to keep every valid certificate that the server reports (`--all`).
     let takesAll: Bool
-    /// Servers whose certificates stand all the same, and documents that do not.
+    /// The values of `--include` and `--exclude`.
     let (also, except): (Set<String>, Set<String>)
 
     private(set) var stands: Set<Digest>
@@ -38,7 +41,7 @@ struct Survey {
     private var dropped: [String: Set<Line>] = [:]
     private var notes: [String] = []
     private let exceptByPrefix: [Substring: [String]]
-    /// The members of `except` that have matched a document.
+    /// The members of `exclusions` that have matched a document.
     private var excepted: Set<String> = []
 
     init(
@@ -51,14 +54,14 @@ struct Survey {
         exceptByPrefix = Dictionary(grouping: except) { $0.prefix(8) }
     }
 
-    /// Why the choice cannot be followed; nil if it can.
+    /// What is wrong with `--include` or `--exclude`, if anything.
     var fault: String? {
         if role != .enrol, !also.isEmpty { return "--include applies only to 'rotate enrol'" }
         let unknown = except.subtracting(excepted)
         return unknown.sorted().first.map { "--exclude: no listed entry starts with \($0)" }
     }
 
-    /// Asks a server; what does not verify counts for nothing.
+    /// Fetches the documents that the key has signed, and ignores those that fail verification.
     mutating func look(_ client: NodeClient, _ folder: KeyFolder) async throws {
         switch role {
         case .enrol:
@@ -70,7 +73,7 @@ struct Survey {
                     "erasures", erasure.body, context: .erasure,
                     text: "\(erasure.scope), \(Console.date(erasure.before)): \(erasure.id)")
             }
-            // Superseded changes too: they admit what a site wrote while it was in a group.
+            // Superseded changes are kept too: they authorise what a site wrote while in a group.
             let fleet: FleetState = try await FleetOverview.state(at: partitions.home, root: root)
             for change in fleet.changes.map(\.value) {
                 note(
@@ -230,7 +233,6 @@ struct Survey {
         }
     }
 
-    /// Says what stands and what does not.
     func show() {
         func list(_ title: String, _ lines: Set<Line>) {
             Console.line("\(title):")

@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import Glibc
+import MeshAPI
+import MeshBasics
+import MeshContent
+import MeshCore
+import MeshCrypto
+import MeshTrust
+
+extension KeyFolder {
+    /// Loads the signing keys whose file names start with `prefix`.
+    func signingKeys(_ prefix: String) throws -> [SigningKey] {
+        let names = try FileManager.default.names(in: path)
+        return try names.filter { $0.hasPrefix(prefix) && $0.hasSuffix(".key") }.sorted().map {
+            guard let seed = Bytes32(try readSecret($0)) else {
+                throw Failure("\(path)/\($0) is not a valid key file")
+            }
+            return SigningKey(seed: seed, isGuarded: true)
+        }
+    }
+
+    /// Creates publish keys for a channel, and a delegation to them that the root keys sign.
+    func makeCharter(
+        _ channel: String, epoch: UInt32, publishers: Int, threshold: Int
+    ) throws -> Charter {
+        let root = try root()
+        let roots = try rootKeys(of: root, for: "creating publish keys for '\(channel)'")
+        let keys = try (0..<publishers).map { _ in try Self.newKey() }
+        for (index, key) in keys.enumerated() {
+            try writeSecret(key.seed.array, "publish-\(channel)-\(epoch)-\(index + 1).key")
+        }
+        let charter = Charter(
+            channel: channel, epoch: epoch, threshold: UInt8(threshold),
+            keys: keys.map(\.publicKey.id), root: root, signers: roots)
+        var writer = WireWriter()
+        charter.encode(to: &writer)
+        try write(writer.bytes, "charter-\(channel)")
+        Console.complain(
+            "created the publish keys of channel '\(channel)': \(path)/publish-\(channel)-\(epoch)-*.key"
+        )
+        return charter
+    }
+
+    /// The channels for which the directory has a publisher delegation (a `charter-` file).
+    func channels() throws -> [String] {
+        let names = try FileManager.default.names(in: path)
+        return names.filter { $0.hasPrefix("charter-") }.map { String($0.dropFirst(8)) }.sorted()
+    }
+
+    func charter(_ channel: String) throws -> Charter? {
+        let file = "charter-\(channel)"
+        guard FileManager.default.fileExists(atPath: "\(path)/\(file)") else { return nil }
+        var reader = WireReader(try read(file))
+        do { return try Charter(from: &reader, root: try root()) } catch {
+            throw Failure("\(path)/\(file): \(error)")
+        }
+    }
+
+    /// Allocates the number of a channel's next release.
+    ///
+    /// The number is saved before it is signed, so a server that hides releases cannot cause one
+    /// number to be signed twice.
+    ///
+    /// - Parameters:
+    ///   - latest: the newest release that the server reports.
+    ///   - persists: false for a dry run.
+    func nextRelease(
+        of channel: String, _ charter: Charter, after latest: ReleaseNumber?, isKept: Bool = true
+    ) throws -> ReleaseNumber {
+        let name = "last-release-\(channel)"
+        var last: ReleaseNumber?
+        if FileManager.default.fileExists(atPath: "\(path)/\(name)") {
+            let text = String(decoding: try read(name), as: UTF8.self)
+            last = ReleaseNumber(text.stripped)
+            guard last != nil else {
+                throw Failure(
+                    "\(path)/\(name) is corrupt; write the newest release number into it, such as 1.4"
+                )
+            }
+        }
+        let versions = [last, latest].compactMap(\.self).filter { $0.epoch == charter.epoch }
+            .map(\.version)
+        let version = versions.max() ?? 0
+        guard version < .max - 3 else {
+            throw Failure(
+                "channel '\(channel)' has used all release numbers of epoch \(charter.epoch); run 'meshctl content rotate'"
+            )
+        }
+        // Releases get even numbers. The next odd one is for the release's pre-signed rollback.
+        let number = ReleaseNumber(epoch: charter.epoch, version: version / 2 * 2 + 2)
+        if isKept { try write(Array("\(number)\n".utf8), name) }
+        return number
+    }
+}

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import FoundationEssentials
+import Glibc
+import MeshBasics
+import MeshCore
+import MeshCrypto
+import MeshIdentity
+import MeshReplication
+import MeshSetup
+import MeshTrust
+
+struct Join: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "join", abstract: "Enrol this host in a mesh with a ticket (works offline).",
+        discussion: """
+            Example:
+              meshctl join server1.ticket
+            """)
+
+    @Argument(help: "The ticket file, which is deleted after use, or - for standard input.")
+    var ticket: String
+    @Option(help: "The data directory to create. Default: $MESH_DATA or /var/lib/mesh.")
+    var data: String?
+    @Flag(
+        name: [.customLong("encrypted"), .long],
+        help: """
+            Encrypt records at rest with a key that is not stored on this disk. The site's other \
+            servers and the central servers hold the key in escrow, and this server must reach one \
+            of them before it first serves. After each start it stays locked until a server on its \
+            LAN supplies the key, or an operator runs 'meshctl unlock' on a central server. If the \
+            site is offline, that command issues a one-time code to read out by phone.
+            """)
+    var sealed = false
+
+    func run() throws {
+        try Sodium.start()
+        let directory = data ?? ProcessInfo.processInfo.environment["MESH_DATA"] ?? "/var/lib/mesh"
+        let bytes: [UInt8]
+        if ticket == "-" {
+            bytes = try SystemFile.standardInput.read()
+        } else {
+            do { bytes = try DataDirectory.readSecret(ticket, isBrought: true) } catch let error
+                as DirectoryError
+            {
+                throw Failure("\(error)")
+            }
+        }
+        let file: TicketFile
+        do { file = try TicketFile(text: String(decoding: bytes, as: UTF8.self)) } catch {
+            throw Failure("\(ticket): \(error)")
+        }
+        let certificate = try useUp {
+            let directory = DataDirectory(directory)
+            do { return try directory.join(file, isSealed: sealed) } catch let error
+                as DirectoryError
+            {
+                throw Failure("\(error)")
+            }
+        }
+        let isService = try Self.leaveToOwner(directory)
+        let start = isService ? "systemctl start holdfast" : "meshd --data \(directory)"
+        Console.line(
+            "\(certificate.ticket.node) joined '\(file.root.name)' at \(certificate.ticket.site); run: \(start)"
+        )
+        if !certificate.isApproved {
+            Console.line("fingerprint: \(certificate.fingerprint)")
+            Console.complain(
+                "this server needs approval: give the fingerprint to the operator, who runs 'meshctl approve'"
+            )
+        }
+    }
+}
+
+extension Join {
+    /// When run as root, gives the new files to the directory's owner, who runs the server.
+    ///
+    /// - Returns: whether it is the data directory of the packaged systemd service.
+    static func leaveToOwner(_ directory: String) throws -> Bool {
+        // Working through one descriptor prevents anybody from swapping the directory meanwhile.
+        let folder = open(directory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+        defer { close(folder) }
+        var owner = stat()
+        guard geteuid() == 0, fstat(folder, &owner) == 0, owner.st_uid != 0 else { return false }
+        for name in try FileManager.default.contentsOfDirectory(atPath: directory) {
+            let given = fchownat(folder, name, owner.st_uid, owner.st_gid, AT_SYMLINK_NOFOLLOW)
+            guard given == 0 else {
+                throw Failure(
+                    "cannot change the owner of \(directory)/\(name) to the directory's owner: \(String(cString: strerror(errno)))"
+                )
+            }
+        }
+        return directory == "/var/lib/mesh"
+            && FileManager.default.fileExists(atPath: "/usr/lib/systemd/system/holdfast.service")
+    }
+
+    /// Runs `join` and deletes the ticket file. A ticket that cannot be deleted is refused, because
+    /// whoever found it could join under the same name.
+    private func useUp(_ join: () throws -> Certificate) throws -> Certificate {
+        if ticket == "-" { return try join() }
+        let aside = ticket + ".used"
+        guard rename(ticket, aside) == 0 else {
+            throw Failure(
+                "cannot delete the ticket \(ticket) (\(String(cString: strerror(errno)))), so someone else could reuse it; move it to a writable directory, or pass it on standard input"
+            )
+        }
+        let certificate: Certificate
+        do { certificate = try join() } catch {
+            if rename(aside, ticket) != 0 { Console.complain("the ticket was moved to \(aside)") }
+            throw error
+        }
+        guard unlink(aside) == 0 else {
+            throw Failure(
+                "joined, but cannot delete \(aside); delete it yourself, because it can enrol another server"
+            )
+        }
+        return certificate
+    }
+}

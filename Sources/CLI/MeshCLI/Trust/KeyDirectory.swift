@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import FoundationEssentials
+import Glibc
+import MeshBasics
+import MeshCore
+import MeshCrypto
+import MeshIdentity
+import MeshReplication
+import MeshSetup
+import MeshTrust
+
+/// The operator's key directory, which `meshctl mesh create` sets up.
+///
+/// It holds the mesh's private keys, the root document that lists their public keys, and a record
+/// of what they have signed. Servers do not need it.
+struct KeyFolder {
+    let path: String
+
+    init(_ path: String) { self.path = path }
+
+    /// Whether the directory is missing or holds no file.
+    var isEmpty: Bool {
+        get throws { try FileManager.default.names(in: path).isEmpty }
+    }
+
+    /// Generates and writes the keys of a new mesh.
+    func create(mesh name: String, roots: Int, threshold: UInt8) throws -> RootDocument {
+        try Sodium.start()
+        try FileManager.default.createDirectory(
+            atPath: path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
+        let keys = try InitialKeys(
+            name: name, roots: roots, threshold: threshold,
+            created: UInt64(max(0, Date().timeIntervalSince1970 * 1000)))
+        for (name, bytes) in keys.secretFiles { try writeSecret(bytes, name) }
+        try write(keys.root.encoded, "root")
+        return keys.root
+    }
+
+    static func randomBytes32() throws -> Bytes32 { try InitialKeys.randomSeed() }
+
+    static func newKey() throws -> SigningKey { SigningKey(seed: try randomBytes32()) }
+
+    func write(_ bytes: [UInt8], _ name: String) throws {
+        try DataDirectory.write(bytes, to: "\(path)/\(name)", mode: 0o600)
+    }
+
+    func read(_ name: String) throws -> [UInt8] {
+        guard let data = FileManager.default.contents(atPath: "\(path)/\(name)") else {
+            throw Failure("\(path)/\(name) is missing or cannot be read")
+        }
+        return Array(data)
+    }
+
+    /// Signs a namespace's policy with the enrol key.
+    func define(
+        _ namespace: String, _ policy: NamespacePolicy, acknowledged: AckLevel, retention: Retention
+    ) throws -> PolicyDocument {
+        try Sodium.start()
+        let root = try root()
+        let key = try enrolKey(of: root)
+        return PolicyDocument(
+            of: namespace, policy, acknowledged: acknowledged, retention: retention,
+            created: try nextPolicyTime(),
+            key: key, mesh: root.meshID)
+    }
+
+    /// Allocates a timestamp later than the previous policy's. Otherwise a policy that was signed
+    /// while the clock was fast could not be replaced.
+    func nextPolicyTime() throws -> UInt64 {
+        let (clock, now) = (SigningClock(.policy, in: self), SigningClock.now)
+        let time: UInt64 = try clock.last().map { max(now, $0 + 1) } ?? now
+        if time > now + 86_400_000 {
+            Console.complain(
+                "the previous policy has a timestamp in the future; this policy gets a later one so that it takes effect"
+            )
+        }
+        try clock.record(time)
+        return time
+    }
+
+    /// Reads a key or a secret, and obtains the passphrase if the file is encrypted.
+    func readSecret(_ name: String) throws -> [UInt8] {
+        let file = "\(path)/\(name)"
+        let bytes: [UInt8]
+        do { bytes = try DataDirectory.readSecret(file, isBrought: true) } catch {
+            throw Failure("\(error)")
+        }
+        return try Passphrase.open(bytes, file)
+    }
+
+    /// Writes a key or a secret, encrypted if a passphrase was chosen or used earlier in this run.
+    func writeSecret(_ bytes: [UInt8], _ name: String) throws {
+        try write(try Passphrase.seal(bytes), name)
+    }
+}
