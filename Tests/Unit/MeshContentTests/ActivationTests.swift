@@ -7,7 +7,7 @@ import Testing
 
 @testable import MeshContent
 
-@Suite struct `A server that has a release` {
+@Suite struct `A server that has downloaded a release` {
     private func line(
         _ active: UInt64, _ target: UInt64, _ phase: ChannelProgress.Phase
     ) -> ChannelProgress {
@@ -30,7 +30,7 @@ import Testing
             neighbours: neighbours)
     }
 
-    @Test func `begins to use it with its neighbours, or when they were waited for`() {
+    @Test func `activates it once its neighbours are ready or the wait times out`() {
         #expect(isDue([]))
         #expect(!isDue([line(2, 4, .fetching)]))
         #expect(!isDue([nil]))
@@ -44,13 +44,13 @@ import Testing
         #expect(!isDue([line(2, 4, .fetching), nil], ready: .seconds(59)))
     }
 
-    @Test func `waits for the hour by its own clock`() {
+    @Test func `waits for the activation time on its local clock`() {
         #expect(!isDue([], ready: .seconds(900), at: "2026-11-24T10:01"))
         #expect(isDue([], at: "2026-11-24T10:00"))
         #expect(!Release.isTime("2026-11-24 10:00") && Release.isTime("2026-11-24T10:00"))
     }
 
-    @Test func `tells how far it is in words that are read as they were written`() throws {
+    @Test func `reports a status that round-trips through its encoding`() throws {
         let lines = [line(2, 4, .fetching), line(2, 4, .failed)]
         #expect(try ChannelProgress.decode(ChannelProgress.encode(lines)) == lines)
         let node: NodeID = TestMesh.bytes(3, 3)

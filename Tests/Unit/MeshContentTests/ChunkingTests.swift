@@ -13,7 +13,7 @@ func noise(_ count: Int, seed: UInt64) -> [UInt8] {
 }
 
 @Suite struct `The chunker` {
-    @Test func `cuts within its bounds, around its normal length, and loses nothing`() throws {
+    @Test func `covers the input with chunks of bounded, near-normal length`() throws {
         try Sodium.start()
         let lengths = Chunker.lengths(noise(4 << 20, seed: 1))
         #expect(lengths.reduce(0, +) == 4 << 20)
@@ -27,13 +27,13 @@ func noise(_ count: Int, seed: UInt64) -> [UInt8] {
         #expect(Chunker.lengths([]) == [] && Chunker.lengths([1]) == [1])
     }
 
-    @Test func `cuts equal bytes to the longest chunk`() throws {
+    @Test func `limits the chunk length for constant input`() throws {
         try Sodium.start()
         let lengths = Chunker.lengths([UInt8](repeating: 0, count: 1 << 20))
         #expect(lengths.allSatisfy { $0 <= ContentSpecification.chunkBytesMax })
     }
 
-    @Test func `moves no cut but those beside an insertion`() throws {
+    @Test func `changes only the chunks near an insertion`() throws {
         try Sodium.start()
         let old = noise(2 << 20, seed: 2)
         let new = Array(old.prefix(700_001)) + [1, 2, 3] + Array(old.dropFirst(700_001))
@@ -48,9 +48,9 @@ func noise(_ count: Int, seed: UInt64) -> [UInt8] {
         #expect(ids(new).count { !known.contains($0) } <= 4)
     }
 
-    @Test func `cuts as it did when its format was fixed`() throws {
+    @Test func `keeps its chunk boundaries stable across versions`() throws {
         try Sodium.start()
-        // Another table or mask would make every publisher's chunks new.
+        // Changing the gear table or a mask would prevent the reuse of all published chunks.
         let lengths = Chunker.lengths(noise(400_000, seed: 3))
         #expect(
             lengths == [
@@ -60,7 +60,7 @@ func noise(_ count: Int, seed: UInt64) -> [UInt8] {
 }
 
 @Suite struct `A patch` {
-    @Test func `leads from any bytes to any others, and costs what is new`() {
+    @Test func `reproduces its target and contains only the changed bytes`() {
         var random = SeededGenerator(seed: 4)
         for _ in 0..<300 {
             let base = noise(Int(random.next() % 200), seed: random.next())
@@ -80,7 +80,7 @@ func noise(_ count: Int, seed: UInt64) -> [UInt8] {
         let base = edited
         edited.replaceSubrange(9_000..<13_096, with: noise(4096, seed: 6))
         #expect(Patch(from: base, to: edited).newByteCount <= 4096)
-        // Two edits cost both, and not what is between them; so does an insertion beside one.
+        // With several edits, the unchanged bytes between them are still copied from the base.
         edited.replaceSubrange(20_000..<20_100, with: noise(100, seed: 7))
         edited.insert(contentsOf: [1, 2, 3], at: 500)
         let patch = Patch(from: base, to: edited)
@@ -88,7 +88,7 @@ func noise(_ count: Int, seed: UInt64) -> [UInt8] {
         #expect(patch.apply(to: base) == edited)
     }
 
-    @Test func `to a base that is too short gives nothing`() {
+    @Test func `fails to apply to a base that is too short`() {
         let patch = Patch(from: [1, 2, 3, 4], to: [1, 2, 9, 3, 4])
         #expect(patch.apply(to: [1]) == nil && patch.newByteCount == 1)
     }

@@ -9,7 +9,6 @@ import Testing
 
 @testable import MeshContent
 
-/// A shelf in memory.
 struct MemoryShelf: ContentShelf {
     var manifests: [Digest: [UInt8]] = [:]
     var layouts: [Digest: Layout] = [:]
@@ -25,7 +24,7 @@ struct MemoryShelf: ContentShelf {
         return true
     }
 
-    /// Begins a release with what others of the shelf have of it.
+    /// Adds a manifest, and copies the chunks that it shares with stored releases.
     mutating func begin(_ manifest: Digest, _ bytes: [UInt8]) throws {
         let layout = Layout(try Manifest(decoding: bytes))
         var known: [Digest: [UInt8]] = [:]
@@ -39,7 +38,7 @@ struct MemoryShelf: ContentShelf {
         }
     }
 
-    /// Lays a whole release of some files down.
+    /// Stores a complete release of these files, and returns the hash of its manifest.
     mutating func publish(_ files: [String: [UInt8]]) throws -> Digest {
         var list: [Manifest.File] = []
         var known: [Digest: [UInt8]] = [:]
@@ -63,7 +62,7 @@ struct MemoryShelf: ContentShelf {
     }
 }
 
-/// Servers with links between them, in virtual time.
+/// A simulated network of `ContentExchange` state machines, in virtual time.
 final class ContentWorld {
     struct Server {
         var exchange: ContentExchange
@@ -76,7 +75,7 @@ final class ContentWorld {
     var servers: [Server] = []
     var now = Instant(nanoseconds: 0)
     var closed = 0
-    /// Bytes of messages between sites.
+    /// The total size of the messages sent between sites.
     var farBytes = 0
     private var links: [UInt64: [Int]] = [:]
     private var queue: [(link: UInt64, to: Int, message: ContentMessage)] = []
@@ -159,7 +158,7 @@ final class ContentWorld {
         return .give(request, .bytes(bytes))
     }
 
-    /// Delivers what waits, and lets time go by, until nothing moves.
+    /// Delivers queued messages and advances the clock until the network stays idle.
     func run(steps: Int = 100_000) {
         var idle = 0
         for _ in 0..<steps where idle < 400 {
@@ -185,7 +184,8 @@ final class ContentWorld {
 }
 
 @Suite struct `Servers that exchange content` {
-    /// A centre with a release, and a site of three whose gateway alone is linked with it.
+    /// Server 0 is the centre and has the release. Servers 1 to 3 form a site, and only server 1 is
+    /// linked to the centre. Returns the network, the manifest's hash and that WAN link.
     private func scene(_ files: [String: [UInt8]]) throws -> (ContentWorld, Digest, UInt64) {
         let world = try ContentWorld()
         let centre = world.add("hq", central: true)
@@ -197,7 +197,7 @@ final class ContentWorld {
         return (world, manifest, wan)
     }
 
-    @Test func `carry one copy across the WAN, whatever a site's number of servers`() throws {
+    @Test func `transfer only one copy per site across the WAN`() throws {
         let files = ["a": noise(900_000, seed: 1), "b": noise(700_000, seed: 2), "c": []]
         let (world, manifest, _) = try scene(files)
         for server in 1...3 { world.want(server, manifest) }
@@ -206,7 +206,7 @@ final class ContentWorld {
         #expect(world.farBytes < 1_600_000 * 102 / 100)
     }
 
-    @Test func `send of an edit little more than its own bytes`() throws {
+    @Test func `transfer little more than the changed bytes of an edit`() throws {
         var files = ["a": noise(900_000, seed: 1), "b": noise(700_000, seed: 2)]
         let (world, first, _) = try scene(files)
         for server in 1...3 { world.want(server, first) }
@@ -225,19 +225,19 @@ final class ContentWorld {
             #expect(
                 world.servers[server].shelf.chunks[second] == world.servers[0].shelf.chunks[second])
         }
-        // 1,800 new bytes, a manifest of some 2 kB, requests.
+        // This allows for 1,800 new bytes, a manifest of about 2 kB, and the requests.
         #expect(world.farBytes < 6_000, "\(world.farBytes)")
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `fetch a file that changed wholly, and what one of two sources has lost`() throws {
+    func `download a rewritten file, and retry a chunk that the source had lost`() throws {
         var files = ["a": noise(1_300_000, seed: 1)]
         let (world, first, _) = try scene(files)
         for server in 1...3 { world.want(server, first) }
         world.run()
         files["a"] = noise(1_300_000, seed: 2)
         let second = try world.servers[0].shelf.publish(files)
-        // The centre has lost a chunk; all others of it are had at once, and that one when it is back.
+        // The centre lacks one chunk. The others arrive at once, and that one after it is restored.
         let lost = world.servers[0].shelf.chunks[second]?.removeValue(forKey: 7)
         world.hold(0, second)
         for server in 1...3 { world.want(server, second, old: first) }
@@ -251,7 +251,7 @@ final class ContentWorld {
         for server in 1...3 { #expect(world.servers[server].complete.contains(second)) }
     }
 
-    @Test func `share what they have when their line is cut in the middle`() throws {
+    @Test func `share a partial download within the site when the WAN link fails`() throws {
         let (world, manifest, wan) = try scene(["a": noise(3_000_000, seed: 3)])
         world.want(1, manifest)
         world.run(steps: 60)
@@ -263,7 +263,7 @@ final class ContentWorld {
         for server in 2...3 {
             #expect(world.servers[server].shelf.chunks[manifest]?.count == some)
         }
-        // Another of them becomes the gateway: only what nobody has crosses the line.
+        // Another server becomes the gateway. Only chunks that the site lacks cross the WAN.
         world.farBytes = 0
         world.link(0, 2)
         world.run()
@@ -272,7 +272,7 @@ final class ContentWorld {
         #expect(world.farBytes < 3_000_000 - (some - 6) * chunk)
     }
 
-    @Test func `keep nothing of a server that sends other bytes, and take it from others`() throws {
+    @Test func `discard corrupt data and download it from another peer`() throws {
         let world = try ContentWorld()
         for _ in 0..<3 { _ = world.add("s1") }
         let files = ["a": noise(600_000, seed: 4)]
@@ -291,7 +291,7 @@ final class ContentWorld {
         #expect(world.servers[2].shelf.chunks[manifest] == world.servers[1].shelf.chunks[manifest])
     }
 
-    @Test func `give nothing of a release to who may not hold it`() throws {
+    @Test func `refuse requests from outside a release's audience`() throws {
         let world = try ContentWorld()
         let centre = world.add("hq", central: true)
         let other = world.add("s2")
@@ -305,13 +305,13 @@ final class ContentWorld {
         let effects = world.servers[centre].exchange.takeEffects()
         #expect(world.servers[centre].exchange.counters[.requestRefused] == 1)
         guard case .send(_, .give(1, .lack))? = effects.first else {
-            Issue.record("it was given something else")
+            Issue.record("the request was not refused")
             return
         }
     }
 
     @Test
-    func `close the link of who sends what is no message, and survive every message of chance`()
+    func `survive randomly mutated messages and close the link on a malformed one`()
         throws
     {
         let world = try ContentWorld()
@@ -335,7 +335,7 @@ final class ContentWorld {
         #expect(world.closed == 1)
     }
 
-    @Test func `read each other's messages as they were written`() throws {
+    @Test func `round-trip every message type and reject truncated messages`() throws {
         let id: Digest = TestMesh.bytes(1, 1)
         let base = ContentMessage.Base(manifest: TestMesh.bytes(2, 2), places: [7..<9])
         for message in [

@@ -8,7 +8,7 @@ import Testing
 
 @testable import MeshContent
 
-/// A channel with two publish keys of which both must sign.
+/// A test channel with two publish keys, both of which must sign each release.
 struct Channel {
     let mesh: TestMesh
     let keys: [SigningKey]
@@ -40,7 +40,7 @@ struct Channel {
 }
 
 @Suite struct `A signed release` {
-    @Test func `is read as it was written, with the way back that was signed with it`() throws {
+    @Test func `round-trips through its encoding with its pre-signed rollback`() throws {
         let channel = Channel(try TestMesh())
         let stages: [Stage] = [.sites(["s1", "s2"]), .group("north"), .percent(10), .all]
         let signed = channel.sign(
@@ -53,7 +53,7 @@ struct Channel {
         #expect(try SignedRelease(decoding: back.encoded, root: channel.mesh.root) == back)
     }
 
-    @Test func `is refused when any byte of it is changed, cut off or added`() throws {
+    @Test func `is rejected if it is modified, truncated or extended`() throws {
         let channel = Channel(try TestMesh())
         let bytes = channel.sign(channel.release(2), back: channel.release(3)).encoded
         for index in bytes.indices {
@@ -73,7 +73,7 @@ struct Channel {
         }
     }
 
-    @Test func `needs as many signatures as its charter asks, and the charter the root's`() throws {
+    @Test func `needs a threshold of publisher signatures and of root signatures`() throws {
         let mesh = try TestMesh()
         let channel = Channel(mesh)
         #expect(throws: ContentRefusal.belowThreshold(1, of: 2)) {
@@ -90,7 +90,7 @@ struct Channel {
         }
     }
 
-    @Test func `of another channel or epoch than its charter's is refused`() throws {
+    @Test func `is rejected if its channel or epoch differs from its delegation's`() throws {
         let channel = Channel(try TestMesh())
         for release in [
             channel.release(2, channel: "prices"), channel.release(2, epoch: 2),
@@ -101,7 +101,7 @@ struct Channel {
                     decoding: channel.sign(release).encoded, root: channel.mesh.root)
             }
         }
-        // The way back is the next number and no other.
+        // The rollback must have exactly the next version number.
         #expect(throws: ContentRefusal.wrongChannel) {
             try SignedRelease(
                 decoding: channel.sign(channel.release(2), back: channel.release(9)).encoded,
@@ -109,14 +109,14 @@ struct Channel {
         }
     }
 
-    @Test func `of a later epoch outranks any version of the one before`() {
+    @Test func `of a later epoch outranks every version of an earlier epoch`() {
         let stolen = ReleaseNumber(epoch: 1, version: .max - 1)
         #expect(stolen < ReleaseNumber(epoch: 2, version: 2))
         #expect(ReleaseNumber("2.17") == ReleaseNumber(epoch: 2, version: 17))
         #expect(ReleaseNumber("2") == nil && ReleaseNumber("2.x") == nil)
     }
 
-    @Test func `is for the first stage that names a site`() {
+    @Test func `assigns a site to the first stage that includes it`() {
         let release = Channel(try! TestMesh()).release(
             2, stages: [.sites(["s1"]), .group("north"), .percent(30), .all])
         #expect(release.stage(of: "s1", groups: []) == 0)
@@ -137,7 +137,7 @@ struct Channel {
                 ? [] : [Manifest.Chunk(id: Manifest.id(of: bytes), byteCount: UInt32(bytes.count))])
     }
 
-    @Test func `is read as it was written, empty files among them`() throws {
+    @Test func `round-trips through its encoding, including empty files`() throws {
         let manifest = Manifest(
             channel: "menu", files: [file("b/c"), file("a"), file("empty", "")])
         #expect(try Manifest(decoding: manifest.encoded) == manifest)
@@ -154,25 +154,25 @@ struct Channel {
         "../x", "a/../b", "/etc/passwd", "a//b", "a/", "./a", "a\\b", "a\u{0}b", "a\nb", "con",
         "x/NUL.txt", "", String(repeating: "a", count: 256), "a/.", "..",
     ])
-    func `with a path that leads elsewhere is refused whole`(path: String) throws {
+    func `with an unsafe path is rejected`(path: String) throws {
         let manifest = Manifest(channel: "menu", files: [file("good"), file(path)])
         #expect(throws: ContentRefusal.self) { try Manifest(decoding: manifest.encoded) }
     }
 
-    @Test func `with two paths for one file, or a file in place of a folder, is refused`() {
+    @Test func `with colliding file or directory paths is rejected`() {
         for pair in [["a", "A"], ["a", "a"], ["a/b", "a"], ["A/b", "a"]] {
             let manifest = Manifest(channel: "menu", files: pair.map { file($0) })
             #expect(throws: ContentRefusal.self) { try Manifest(decoding: manifest.encoded) }
         }
     }
 
-    @Test func `with a path that is not UTF-8 is refused, found by fuzzing`() {
+    @Test func `with a path that is not UTF-8 is rejected`() {
         #expect(throws: ContentRefusal.malformed("manifest", .invalid("path"))) {
             try Manifest(decoding: [1, 1, 0x64, 1, 1, 0, 0xf5, 0, 0])
         }
     }
 
-    @Test func `with more files than its limit is refused before they are read`() {
+    @Test func `with too many files is rejected before they are read`() {
         var writer = WireWriter()
         writer.u8(1)
         writer.short("menu".utf8)

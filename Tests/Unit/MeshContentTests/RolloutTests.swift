@@ -50,7 +50,7 @@ import Testing
         #expect(effects.contains(.download(channel.release(4, manifest: files(4)), base: files(4))))
     }
 
-    @Test func `replaces a release of retired keys even with a lower number`() {
+    @Test func `replaces a release signed under retired keys, even by a lower number`() {
         var rollout = restarted(stored: [2, 4])
         let effects = rollout.step(
             .records([record(2), .retired(channel: "menu", number(4))]), at: time)
@@ -87,7 +87,7 @@ import Testing
         #expect(effects.contains(.decide(opening)))
     }
 
-    @Test func `opens a stage only when the votes of partitions cover every site`() {
+    @Test func `opens a stage only when the votes of shards cover every site`() {
         var rollout = restarted(stored: [4])
         let (lower, upper) = (SiteRange(0...0x7fff), SiteRange(0x8000...0xffff))
         let release = channel.release(6, stages: [.sites(["s1"]), .all])
@@ -97,7 +97,7 @@ import Testing
         }
         func decisions(after record: RolloutRecord) -> [StageDecision] {
             _ = rollout.step(.records([record]), at: time)
-            // The pilot is in the upper half, so its missing status means nothing here.
+            // Site s1 belongs to the other shard, so this shard ignores its missing status.
             return rollout.step(.tick(sitePeers: [], fleet: [member("s1")]), at: time)
                 .compactMap { if case .decide(let decision) = $0 { decision } else { nil } }
         }

@@ -3,26 +3,25 @@
 internal import MeshCore
 internal import MeshCrypto
 
-/// Cuts files where their content says so: an insertion moves no cut but those beside it.
+/// Splits files into content-defined chunks, so that an insertion changes only the chunks near it.
 ///
-/// FastCDC (Xia et al., USENIX ATC 2016) with normalised chunking: no cut before the least length,
-/// a stricter mask up to the normal length and a laxer one beyond, so that lengths gather around
-/// the normal one. The table of the rolling hash is BLAKE2b of `"holdfast gear"` and each byte, so every
-/// publisher cuts alike.
+/// The algorithm is FastCDC (Xia et al., USENIX ATC 2016) with normalised chunking. It places no
+/// boundary before the minimum length, and uses a strict mask up to the normal length and a lax one
+/// beyond it, so lengths cluster around the normal one. The gear table is the BLAKE2b hash of
+/// `"holdfast gear"` and each byte, so all publishers find the same boundaries.
 package enum Chunker {
     private static let gear: [UInt64] = (0..<256).map { byte in
         Blake2b.hash(Array("holdfast gear".utf8) + [UInt8(byte)]).array.prefix(8)
             .reduce(0) { $0 << 8 | UInt64($1) }
     }
-    /// The normal length is 2¹⁵: two bits more before it, two fewer after it; the highest, in which
-    /// the last 64 bytes have had a say.
+    /// The normal length is 2¹⁵, so the masks have 15 + 2 and 15 − 2 bits. They select the highest
+    /// bits of the hash, which depend on the last 64 bytes.
     private static let strict: UInt64 = 0xffff_8000_0000_0000
     private static let lax: UInt64 = 0xfff8_0000_0000_0000
 
-    /// The length of the first chunk of `bytes`.
+    /// Returns the length of the first chunk of `bytes`, or 0 if they are empty.
     ///
-    /// - Parameter bytes: a file from some cut on; all of it, or at least the longest chunk.
-    /// - Returns: from 1 to `bytes.count`; 0 where there are none.
+    /// - Parameter bytes: the rest of a file from a boundary, or at least `chunkBytesMax` of it.
     package static func cut(_ bytes: UnsafeRawBufferPointer) -> Int {
         let end = min(bytes.count, ContentSpecification.chunkBytesMax)
         let normal = min(end, ContentSpecification.chunkBytesNormal)
@@ -44,7 +43,6 @@ package enum Chunker {
         }
     }
 
-    /// The lengths of all chunks of a whole file.
     package static func lengths(_ bytes: [UInt8]) -> [Int] {
         bytes.withUnsafeBytes { whole in
             var lengths: [Int] = []

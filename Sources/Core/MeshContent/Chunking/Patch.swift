@@ -2,31 +2,27 @@
 
 package import MeshCore
 
-/// Bytes told by what they share with others: stretches of a base, and what is new between them. An
-/// edit within a chunk then costs its own length and not the chunk's.
+/// A binary delta: literal bytes that alternate with ranges copied from a base. With it, an edit
+/// inside a chunk transfers only the changed bytes.
 ///
-/// Blocks of the base are found in the new bytes by a rolling sum, as rsync does (Tridgell and
-/// Mackerras, 1996), and each match is stretched both ways. What comes of a patch is checked by the
-/// chunks' names, so a collision of sums costs bytes and nothing else.
+/// As in rsync (Tridgell and Mackerras, 1996), a rolling hash finds blocks of the base in the new
+/// data. Each match is then extended in both directions. The receiver verifies the result against
+/// the chunks' hashes, and a collision of rolling hashes only makes the patch larger.
 package struct Patch: Hashable, Sendable {
-    /// New bytes, then a stretch of the base; either may be empty.
+    /// Appends literal bytes, and then a range of the base. Either may be empty.
     package struct Step: Hashable, Sendable {
-        /// Bytes that the base has not.
         package var new: [UInt8]
-        /// What follows in the base.
         package var old: Range<Int>
     }
 
     private static let block = 64
     private static let stepsMax = 16_384
 
-    /// In order.
     package let steps: [Step]
 
-    /// How many bytes it brings.
     package var newByteCount: Int { steps.reduce(0) { $0 + $1.new.count } }
 
-    /// Finds what `new` shares with `base`.
+    /// Computes the patch that turns `base` into `new`.
     package init(from base: [UInt8], to new: [UInt8]) {
         var blocks: [UInt64: Int] = [:]
         for start in stride(from: 0, through: base.count - Self.block, by: Self.block) {
@@ -37,7 +33,7 @@ package struct Patch: Hashable, Sendable {
         var done = 0
         var at = 0
         var rolling = new.count >= Self.block ? Rolling(new, start: 0, count: Self.block) : nil
-        // A common beginning needs no block.
+        // Copy the common prefix, even if it is shorter than a block.
         let head = zip(base, new).prefix { $0 == $1 }.count
         if head > 0 {
             steps.append(Step(new: [], old: 0..<head))
@@ -61,7 +57,7 @@ package struct Patch: Hashable, Sendable {
             rolling = sum
             at = next
         }
-        // So does a common end.
+        // Copy the common suffix too.
         var tail = 0
         while tail < min(new.count - done, base.count),
             base[base.count - 1 - tail] == new[new.count - 1 - tail]
@@ -93,7 +89,7 @@ package struct Patch: Hashable, Sendable {
         return (place, first..<last)
     }
 
-    /// Reads a patch to at most so many bytes.
+    /// Decodes a patch whose output has at most `limit` bytes.
     package init(from reader: inout WireReader, limit: Int) throws(WireError) {
         let count = try reader.count("steps", limit: Self.stepsMax)
         var steps: [Step] = []
@@ -110,7 +106,6 @@ package struct Patch: Hashable, Sendable {
         self.steps = steps
     }
 
-    /// Count, then for each step: length and new bytes, start and length in the base.
     package func encode(to writer: inout WireWriter) {
         writer.count(steps.count)
         for step in steps {
@@ -121,7 +116,7 @@ package struct Patch: Hashable, Sendable {
         }
     }
 
-    /// The new bytes; nil where the base is too short for the patch.
+    /// Returns the patched bytes, or nil if the patch refers to bytes beyond the end of `base`.
     package func apply(to base: [UInt8]) -> [UInt8]? {
         var bytes: [UInt8] = []
         for step in steps {
@@ -133,7 +128,7 @@ package struct Patch: Hashable, Sendable {
     }
 }
 
-/// A sum over a window of bytes that moves by one for little (Rabin and Karp, 1987).
+/// A hash of a sliding window, updated in constant time per byte (Rabin and Karp, 1987).
 private struct Rolling {
     private static let factor: UInt64 = 0x9e37_79b9_7f4a_7c15
     private(set) var value: UInt64 = 0

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What the exchange of content drops, refuses or finds late, for metrics.
+/// The failures that `ContentExchange` counts. The raw values are released metric names, in which
+/// "answer" is a response, "lacking" is missing, and "wrong" is a hash mismatch.
 package enum ContentEvent: String, CaseIterable, Sendable {
     case answerLacking = "content_answer_lacking"
     case answerLate = "content_answer_late"

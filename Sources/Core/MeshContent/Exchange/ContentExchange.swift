@@ -3,17 +3,18 @@
 package import MeshCore
 package import MeshTrust
 
-/// Transfers releases between linked servers, as the article `ContentProtocol` specifies.
+/// Transfers releases between linked servers, as the article `ContentProtocol` specifies. A release
+/// is a published set of files, identified here by the hash of its manifest.
 ///
 /// This state machine takes links, messages and the time, and emits effects. `ContentSeeder`
 /// answers requests and `RequestScheduler` makes them. Every chunk is checked against its hash
-/// before it is stored. Peers of the same site ("near") are preferred to others ("far"), so one
-/// copy crosses the WAN, through the gateway.
+/// before it is stored. Peers of the same site (LAN) are preferred to others (WAN), so only one
+/// copy crosses the WAN, through the site's gateway.
 package struct ContentExchange: Sendable {
     /// An action for the host. The numbers identify links.
     package enum Effect: Sendable {
         case send(UInt64, ContentMessage)
-        /// A manifest has arrived. The host reserves space for the release and calls `began`.
+        /// A manifest has arrived. The host reserves space and calls `startChunks`.
         case manifest(Digest, [UInt8])
         /// All chunks of a release are stored.
         case complete(Digest)
@@ -285,7 +286,7 @@ package struct ContentExchange: Sendable {
         fetch.manifestBytes += part
         guard fetch.manifestBytes.count == fetch.manifestByteCount else { return }
         if Manifest.id(ofManifest: fetch.manifestBytes) == manifest {
-            // Nothing more is requested until the host calls `began`.
+            // Nothing more is requested until the host calls `startChunks`.
             fetch.isManifestAsked = true
             effects.append(.manifest(manifest, fetch.manifestBytes))
         } else {

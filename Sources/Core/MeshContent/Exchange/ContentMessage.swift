@@ -2,58 +2,51 @@
 
 package import MeshCore
 
-/// What linked servers say to each other about content. Layout: the article `ContentProtocol`.
+/// A message of the file transfer protocol, which the article `ContentProtocol` specifies.
 ///
-/// The types are even, so that a server of a version without content skips them.
+/// A `Digest` is the hash of a release's manifest, and chunks are identified by their index in
+/// `Layout.chunks`. The type bytes are even, so that versions without this protocol skip them.
 package enum ContentMessage: Hashable, Sendable {
-    /// Types that belong to content, for whoever sorts messages by their first byte.
+    /// The range of type bytes that the link routes to this protocol.
     package static let tags: ClosedRange<UInt8> = 34...38
 
-    /// The sender holds a release, or some of its chunks beyond those it told of before.
+    /// Announces that the sender has a release, or chunks of it in addition to earlier offers.
     case offer(Digest, Offer)
-    /// A part of a manifest, or chunks, are wanted.
+    /// Requests chunks or a part of a manifest. The number identifies the request.
     case get(UInt32, Digest, Wanted)
-    /// The answer to a request.
+    /// Responds to the request with that number.
     case give(UInt32, Given)
 
-    /// How much of a release a server holds.
     package enum Offer: Hashable, Sendable {
-        /// All of it.
         case whole
-        /// Chunks by their places in the list of the manifest's different chunks, as ranges.
+        /// Ranges of chunk indices.
         case parts([Range<Int>])
     }
 
-    /// What is asked for.
     package enum Wanted: Hashable, Sendable {
-        /// Bytes of the manifest from an offset on.
+        /// The bytes of the manifest, starting at an offset.
         case manifest(offset: Int)
-        /// Chunks by place; and a base that the asker has, whose places are those of another
-        /// manifest.
+        /// Ranges of chunk indices. With a base, the response may be a patch against it.
         case chunks([Range<Int>], base: Base?)
     }
 
-    /// Chunks that an answer may refer to.
+    /// Chunks of another release that the requester already has.
     package struct Base: Hashable, Sendable {
-        /// The manifest that names them.
         package let manifest: Digest
-        /// Their places.
         package let places: [Range<Int>]
 
-        /// Names a base.
         package init(manifest: Digest, places: [Range<Int>]) {
             self.manifest = manifest
             self.places = places
         }
     }
 
-    /// What is answered.
     package enum Given: Hashable, Sendable {
-        /// The bytes, one chunk after the other.
+        /// The requested part of the manifest, or the concatenated chunks.
         case bytes([UInt8])
-        /// How they differ from the base.
+        /// A delta from the request's base to the concatenated chunks.
         case patch(Patch)
-        /// They are not here.
+        /// The sender does not have the data, or the requester may not read it.
         case lack
     }
 
@@ -63,14 +56,10 @@ package enum ContentMessage: Hashable, Sendable {
         case give = 38
     }
 
-    /// Most ranges of one message.
     static let rangesMax = 4096
-    /// Most places of one request.
     static let placesMax = 128
-    /// Most bytes of one answer.
     static let givenBytesMax = 900 << 10
 
-    /// Type byte, fields.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         switch self {
@@ -119,7 +108,7 @@ package enum ContentMessage: Hashable, Sendable {
         }
     }
 
-    /// Ranges ascend: each is told by the gap before it and its length.
+    /// Encodes each of the ascending ranges as the gap before it and its length.
     private static func encode(_ ranges: [Range<Int>], to writer: inout WireWriter) {
         writer.count(ranges.count)
         var last = 0
@@ -146,7 +135,7 @@ package enum ContentMessage: Hashable, Sendable {
         return ranges
     }
 
-    /// Ranges of as many places as one request may name.
+    /// Decodes ranges, and enforces the limit on the chunks of one request.
     private static func few(_ reader: inout WireReader) throws(WireError) -> [Range<Int>] {
         let ranges = try ranges(&reader)
         let count = ranges.reduce(0) { $0 + $1.count }
@@ -154,7 +143,6 @@ package enum ContentMessage: Hashable, Sendable {
         return ranges
     }
 
-    /// Reads all of `bytes`.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         guard let tag = Tag(rawValue: try reader.u8()) else { throw .invalid("content message") }

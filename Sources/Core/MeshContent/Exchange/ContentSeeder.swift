@@ -3,7 +3,7 @@
 internal import MeshCore
 internal import MeshTrust
 
-/// Offers and serves this server's releases, whole or partial, to the peers that may read them.
+/// Offers and serves this server's complete and partial releases to the peers that may read them.
 struct ContentSeeder {
     private var releases: [Digest: (audience: Audience, isWhole: Bool)] = [:]
 
@@ -17,7 +17,7 @@ struct ContentSeeder {
 
     mutating func remove(_ manifest: Digest) { releases[manifest] = nil }
 
-    /// - Parameter chunks: What to offer if the release is not whole.
+    /// - Parameter chunks: What to offer if the release is incomplete.
     func offers(of manifest: Digest, chunks: [Range<Int>], to peer: Certificate) -> [ContentMessage]
     {
         guard mayRead(manifest, peer) else { return [] }

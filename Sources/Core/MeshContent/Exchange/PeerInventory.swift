@@ -15,7 +15,7 @@ struct PeerInventory {
         }
     }
 
-    /// Stands for the manifest among the chunk indices in `lacking`.
+    /// Represents the manifest among the chunk indices in `unavailable`.
     static let manifestIndex: Int = -1
     private static let offersMax: Int = 1024
     /// A few partial offers of unwanted releases are kept, because their records may still arrive.

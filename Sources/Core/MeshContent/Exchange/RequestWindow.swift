@@ -4,8 +4,8 @@ internal import MeshCore
 
 /// The outstanding requests to one peer, and the limit on their total size.
 ///
-/// The limit is fixed within a site. Across the WAN it grows while responses are as fast as ever,
-/// and shrinks when they begin to queue, as in LEDBAT (RFC 6817).
+/// The limit is fixed within a site. Across the WAN it grows while latency stays near its minimum,
+/// and shrinks when responses begin to queue, as in LEDBAT (RFC 6817).
 struct RequestWindow {
     struct Request {
         let manifest: Digest

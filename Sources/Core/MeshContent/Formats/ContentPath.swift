@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Which paths a release may hold: such that every file system and every web server takes each for
-/// the same file, inside the release and nowhere else.
+/// Validates the file paths of a release. A valid path cannot escape the release's directory, and
+/// names the same file on every file system and web server.
 package enum ContentPath {
     private static let devices: Set<String> = [
         "con", "prn", "aux", "nul", "com1", "com2", "com3", "com4", "com5", "com6", "com7", "com8",
         "com9", "lpt1", "lpt2", "lpt3", "lpt4", "lpt5", "lpt6", "lpt7", "lpt8", "lpt9",
     ]
 
-    /// Why a path is refused; nil for a good one.
+    /// Returns the reason why a path is invalid, or nil if it is valid.
     package static func fault(_ bytes: [UInt8]) -> String? {
         guard (1...ContentSpecification.pathBytesMax).contains(bytes.count) else {
             return "a path has 1 to \(ContentSpecification.pathBytesMax) bytes"
@@ -33,6 +33,6 @@ package enum ContentPath {
         return nil
     }
 
-    /// What two paths share that some file system would take for one.
+    /// Paths with the same folded form collide on a case-insensitive file system.
     static func folded(_ path: String) -> String { path.lowercased() }
 }

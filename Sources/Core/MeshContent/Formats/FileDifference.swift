@@ -7,7 +7,6 @@ package enum FileDifference: Sendable {
     /// The content or the executable bit differs.
     case changed(from: Manifest.File, to: Manifest.File)
 
-    /// The file's path within the release.
     package var path: String {
         switch self {
         case .added(let file), .removed(let file), .changed(_, let file): file.path

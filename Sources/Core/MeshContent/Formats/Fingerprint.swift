@@ -12,8 +12,8 @@ package enum Fingerprint {
         guard parts.count >= 2, let ending = parts.popLast(),
             !["html", "htm"].contains(ending.lowercased())
         else { return false }
-        // Dates and words resemble hashes. That matters for a menu or a price list, which must go
-        // with its release, but not for code.
+        // Dates and words can resemble hashes. A false match is harmless for code, but would keep
+        // an outdated menu or price list available, so other files get a stricter test.
         let isCode = codeExtensions.contains(ending)
         let words = path.split { !$0.isASCII || !($0.isLetter || $0.isNumber) }
         let hasHex = words.contains { word in

@@ -3,63 +3,53 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// A release's list of files, each a list of chunks.
+/// The list of a release's files, each described by the hashes of its chunks.
 package struct Manifest: Hashable, Sendable {
-    /// A part of a file.
     package struct Chunk: Hashable, Sendable {
         /// BLAKE2b-256 of a zero byte and the chunk's bytes.
         package let id: Digest
-        /// How many bytes it has.
         package let byteCount: UInt32
 
-        /// Names a chunk.
         package init(id: Digest, byteCount: UInt32) {
             self.id = id
             self.byteCount = byteCount
         }
     }
 
-    /// One file.
     package struct File: Hashable, Sendable {
-        /// Where, within the release.
+        /// The path relative to the release's directory.
         package let path: String
-        /// Whether it may be run: mode 0755 instead of 0644.
         package let isExecutable: Bool
-        /// Its parts in order; none for an empty file.
+        /// The chunks in file order. An empty file has none.
         package let chunks: [Chunk]
 
-        /// Lists a file.
         package init(path: String, isExecutable: Bool, chunks: [Chunk]) {
             self.path = path
             self.isExecutable = isExecutable
             self.chunks = chunks
         }
 
-        /// How many bytes it has.
         package var byteCount: UInt64 { chunks.reduce(0) { $0 + UInt64($1.byteCount) } }
     }
 
-    /// Whose files: so that no two channels share a manifest, whatever they share.
+    /// Included so that two channels never share a manifest, even if their files are identical.
     package let channel: String
-    /// The files, ascending by the bytes of their paths.
+    /// The files, sorted by the bytes of their paths.
     package let files: [File]
 
-    /// Lists files; the caller has checked the channel, paths, and that no path stands twice.
+    /// The caller must validate the channel and the paths, and ensure that the paths are unique.
     package init(channel: String, files: [File]) {
         self.channel = channel
         self.files = files.sorted { $0.path.utf8.lexicographicallyPrecedes($1.path.utf8) }
     }
 
-    /// Bytes of all files.
     package var byteCount: UInt64 { files.reduce(0) { $0 + $1.byteCount } }
 
-    /// How a chunk is named.
     package static func id(of chunk: [UInt8]) -> Digest { Blake2b.hash(prefix: 0, chunk) }
 
-    /// The name of the manifest with these bytes.
     package static func id(ofManifest bytes: [UInt8]) -> Digest { Blake2b.hash(prefix: 1, bytes) }
 
-    /// The one encoding: a version, the files.
+    /// The canonical encoding, which starts with a format version.
     package var encoded: [UInt8] {
         var writer = WireWriter(reserving: files.count * 128)
         writer.u8(1)
@@ -77,7 +67,7 @@ package struct Manifest: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes a manifest and checks every path; one bad entry refuses the whole.
+    /// Decodes a manifest and validates every path. One invalid entry rejects the whole manifest.
     package init(decoding bytes: [UInt8]) throws(ContentRefusal) {
         let files: [File]
         do throws(WireError) {

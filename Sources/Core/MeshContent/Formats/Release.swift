@@ -4,20 +4,18 @@ package import MeshCore
 package import MeshCrypto
 package import MeshTrust
 
-/// Which of a channel's releases: the charter's epoch, then the version.
+/// Identifies and orders the releases of a channel. It is written as `EPOCH.VERSION`.
 package struct ReleaseNumber: Hashable, Comparable, Sendable {
-    /// The charter under which it was signed.
+    /// The epoch of the `PublisherDelegation` whose keys signed the release.
     package let epoch: UInt32
-    /// Grows with each release under one charter.
+    /// Increases with each release within an epoch.
     package let version: UInt64
 
-    /// Joins the two.
     package init(epoch: UInt32, version: UInt64) {
         self.epoch = epoch
         self.version = version
     }
 
-    /// Parses `E.V`; nil for anything else.
     package init?(_ text: some StringProtocol) {
         let parts = text.split(separator: ".", omittingEmptySubsequences: false)
         guard parts.count == 2, let epoch = UInt32(parts[0]), let version = UInt64(parts[1]) else {
@@ -26,26 +24,22 @@ package struct ReleaseNumber: Hashable, Comparable, Sendable {
         self.init(epoch: epoch, version: version)
     }
 
-    /// Older is less.
     package static func < (lhs: ReleaseNumber, rhs: ReleaseNumber) -> Bool {
         (lhs.epoch, lhs.version) < (rhs.epoch, rhs.version)
     }
 }
 
 extension ReleaseNumber: CustomStringConvertible {
-    /// `E.V`.
     package var description: String { "\(epoch).\(version)" }
 }
 
-/// Who gets a release at one step of its roll-out.
+/// The sites that receive a release in one step of a staged rollout.
 package enum Stage: Hashable, Sendable {
-    /// Some sites, by name.
     case sites([String])
     /// The sites of a group.
     case group(String)
-    /// So many of a hundred sites, chosen by a hash of channel and site.
+    /// A percentage of all sites, chosen by a hash of the channel and the site's name.
     case percent(UInt8)
-    /// Everybody.
     case all
 }
 
@@ -68,7 +62,6 @@ extension Stage: LosslessStringConvertible {
         }
     }
 
-    /// The form that `init(_:)` parses.
     package var description: String {
         switch self {
         case .sites(let names): "site:" + names.joined(separator: ",")
@@ -79,37 +72,32 @@ extension Stage: LosslessStringConvertible {
     }
 }
 
-/// What a publisher says of one version of a channel.
+/// The metadata of one version of a channel, which is a named set of files published to sites.
 package struct Release: Hashable, Sendable {
-    /// The channel.
     package var channel: String
-    /// Which release.
     package var number: ReleaseNumber
-    /// For whom.
+    /// The sites that may receive it.
     package var audience: Audience
     /// The hash of the manifest's bytes.
     package var manifest: Digest
-    /// How many bytes it has.
+    /// The size of the encoded manifest.
     package var manifestBytes: UInt32
-    /// Bytes of all files.
+    /// The total size of the files.
     package var totalBytes: UInt64
-    /// How many files.
     package var files: UInt32
-    /// Milliseconds since 1970 by the publisher's clock; shown, never judged by.
+    /// Milliseconds since 1970, by the publisher's clock. It does not affect the order of releases.
     package var created: UInt64
-    /// What the publisher says of it.
+    /// The publisher's description.
     package var message: String
-    /// The hour at which sites begin to use it, by each site's own clock; `yyyy-MM-ddTHH:mm`, or
-    /// empty for at once.
+    /// When to activate it, as `yyyy-MM-ddTHH:mm` in each site's local time; empty for immediately.
     package var activateAt: String
-    /// The steps of its roll-out; everybody at once if there are none.
+    /// The steps of its rollout. Without any, all sites receive it at once.
     package var stages: [Stage]
-    /// How long each stage must be well before the next begins, in seconds.
+    /// How long each stage must be healthy before the next one opens.
     package var holdSeconds: UInt32
-    /// The version whose files these are again; 0 for a release of its own.
+    /// The earlier version whose files this release restores; 0 if it is not a rollback.
     package var rollbackOf: UInt64
 
-    /// Fills in a release.
     package init(
         channel: String, number: ReleaseNumber, audience: Audience, manifest: Digest,
         manifestBytes: UInt32, totalBytes: UInt64, files: UInt32, created: UInt64,
@@ -131,7 +119,7 @@ package struct Release: Hashable, Sendable {
         self.rollbackOf = rollbackOf
     }
 
-    /// The fixed fields in their one encoding.
+    /// The canonical encoding, which publishers sign.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         writer.u8(1)
@@ -170,7 +158,6 @@ package struct Release: Hashable, Sendable {
         }
     }
 
-    /// Reads all of `bytes`.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         guard try reader.u8() == 1 else { throw .invalid("release version") }
@@ -235,7 +222,7 @@ package struct Release: Hashable, Sendable {
             }
     }
 
-    /// The first step of the roll-out that includes a site; nil if none does.
+    /// Returns the index of the first stage that includes a site, or nil if none does.
     package func stage(of site: String, groups: [String]) -> Int? {
         if stages.isEmpty { return 0 }
         return stages.firstIndex { stage in
@@ -251,33 +238,27 @@ package struct Release: Hashable, Sendable {
     }
 }
 
-/// A release with the charter it stands on, signed by the charter's publish keys: the body of a
-/// record of the namespace `_content`, which proves itself to every server.
+/// A release with its publishers' signatures and the delegation that authorises their keys.
+///
+/// This is the body of a record in `_content`. A server needs only the root document to verify it.
 package struct SignedRelease: Hashable, Sendable {
-    /// Longest encoded form, in bytes.
     package static let byteCountMax = 16 << 10
 
-    /// Who may sign.
     package let charter: Charter
-    /// What they signed.
     package let release: Release
-    /// The signed bytes.
+    /// The encoded release, which the signatures cover.
     package let body: [UInt8]
-    /// Their signatures.
     package let signatures: [IndexedSignature]
-    /// The next version, signed already, with the files of the release before this: a way back
-    /// that needs no key. Nil for a channel's first release.
+    /// A pre-signed release with the next version number and the previous release's files, so that
+    /// rolling back needs no key. It is nil for a channel's first release.
     package let wayBack: WayBack?
 
-    /// A release that was signed beforehand.
     package struct WayBack: Hashable, Sendable {
-        /// The signed bytes.
         package let body: [UInt8]
-        /// The signatures.
         package let signatures: [IndexedSignature]
     }
 
-    /// Signs a release, and its way back if there is one.
+    /// Signs a release, and its rollback if there is one.
     package init(
         _ release: Release, charter: Charter, mesh: MeshID, signers: [SigningKey],
         wayBack: Release? = nil
@@ -304,7 +285,7 @@ package struct SignedRelease: Hashable, Sendable {
         self.wayBack = nil
     }
 
-    /// Decodes a release and verifies everything in it.
+    /// Decodes a release, and verifies its delegation, its signatures and its rollback.
     package init(decoding bytes: [UInt8], root: RootDocument) throws(ContentRefusal) {
         var reader = WireReader(bytes)
         charter = try Charter(from: &reader, root: root)
@@ -359,13 +340,12 @@ package struct SignedRelease: Hashable, Sendable {
             threshold: Int(charter.threshold))
     }
 
-    /// The release that leads back, with the same charter.
+    /// The pre-signed rollback as a release that can be published.
     package var back: SignedRelease? {
         guard let wayBack, let release = try? Release(decoding: wayBack.body) else { return nil }
         return SignedRelease(charter: charter, release: release, wayBack: wayBack)
     }
 
-    /// The record's body.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         charter.encode(to: &writer)
@@ -379,14 +359,14 @@ package struct SignedRelease: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// The record's key: each release has one of its own, so none can take another's place.
+    /// Each release has its own record key, so that none can overwrite another.
     package static func key(_ channel: String, _ number: ReleaseNumber) throws(KeyError)
         -> RecordKey
     {
         try RecordKey("\(channel)/\(number.epoch)/\(number.version)")
     }
 
-    /// Where the record of a release stands.
+    /// The scope in which the releases for an audience are stored.
     package static func scope(for audience: Audience) -> Scope {
         Scope(namespace: ContentSpecification.namespace, audience: audience)
     }

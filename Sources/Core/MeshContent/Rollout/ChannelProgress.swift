@@ -2,24 +2,24 @@
 
 package import MeshCore
 
-/// How far one server is with one channel: what it tells its site and the centre.
+/// One server's rollout status for one content channel, as reported to its site and the centre.
 package struct ChannelProgress: Hashable, Sendable {
-    /// Where it stands with the release it goes for.
+    /// The server's progress towards the target release.
     package enum Phase: UInt8, Sendable {
-        /// It serves what it should.
+        /// The target is being served.
         case active = 0
-        /// Chunks are missing.
+        /// The target is being downloaded.
         case fetching = 1
-        /// All is here; it waits for its neighbours or its hour.
+        /// The download is complete. The server awaits its peers, the activation time or the probe.
         case ready = 2
-        /// It cannot, with the reason.
+        /// The download, the activation or the stored files have a problem, which `reason` gives.
         case failed = 3
-        /// Its stage has not begun.
+        /// The rollout stage that includes this site has not opened.
         case held = 4
-        /// Its own probe turned the release away.
+        /// The release failed the probe, which is this server's health check after activation.
         case refused = 5
 
-        /// The word in commands and JSON.
+        /// The name in command output and JSON.
         package var name: String {
             switch self {
             case .active: "active"
@@ -30,25 +30,21 @@ package struct ChannelProgress: Hashable, Sendable {
             }
         }
 
-        /// Whether it goes no further for now, or not at all.
         package var isFailure: Bool { self == .failed || self == .refused }
     }
 
-    /// The channel.
     package let channel: String
-    /// What it serves; nil for nothing yet.
+    /// The release that is being served, if any.
     package let active: ReleaseNumber?
-    /// What it goes for.
+    /// The release that the server is working towards.
     package let target: ReleaseNumber
-    /// Where it stands with that.
     package let phase: Phase
-    /// Bytes of the target that are here, and all of them.
+    /// How much of the target has been downloaded.
     package let bytesHere: UInt64
     package let bytesAll: UInt64
-    /// Why it failed or waits; empty otherwise.
+    /// Why the server has failed or is waiting; otherwise empty.
     package let reason: String
 
-    /// Fills in a line.
     package init(
         channel: String, active: ReleaseNumber?, target: ReleaseNumber, phase: Phase,
         bytesHere: UInt64, bytesAll: UInt64, reason: String = ""
@@ -62,7 +58,7 @@ package struct ChannelProgress: Hashable, Sendable {
         self.reason = reason
     }
 
-    /// The body of a server's status record: a version, then a line for each channel.
+    /// Encodes a server's status record: a format version, then one entry for each channel.
     package static func encode(_ lines: [ChannelProgress]) -> [UInt8] {
         var writer = WireWriter()
         writer.u8(1)
@@ -81,7 +77,6 @@ package struct ChannelProgress: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Reads such a body.
     package static func decode(_ bytes: [UInt8]) throws(WireError) -> [ChannelProgress] {
         var reader = WireReader(bytes)
         guard try reader.u8() == 1 else { throw .invalid("status version") }
@@ -109,39 +104,10 @@ package struct ChannelProgress: Hashable, Sendable {
         try RecordKey("content/\(node)")
     }
 
-    /// The server whose status stands under a key.
+    /// The inverse of `key(of:)`.
     package static func node(of key: RecordKey) -> NodeID? {
         let parts = key.description.split(separator: "/")
         guard parts.count == 2, parts[0] == "content" else { return nil }
         return Hex.decode(parts[1]).flatMap { NodeID($0) }
-    }
-}
-
-/// When a server begins to use a release that is whole.
-package enum Activation {
-    /// A working neighbour reports a release as soon as it has the record. One that has not after
-    /// this long cannot store or send anything, and must not hold its site back.
-    private static let silenceMax: Duration = .seconds(10)
-
-    /// Whether it is time: the hour has come, and every neighbour that is there has the release
-    /// too, or has been waited for long enough.
-    ///
-    /// - Parameters:
-    ///   - release: what is ready here.
-    ///   - readyFor: how long it has been ready.
-    ///   - localTime: the site's clock, `yyyy-MM-ddTHH:mm`.
-    ///   - neighbours: what the alive servers of the site last told of this channel; nil for one
-    ///     that has told nothing.
-    package static func isDue(
-        _ release: Release, readyFor: Duration, patience: Duration, localTime: String,
-        neighbours: [ChannelProgress?]
-    ) -> Bool {
-        guard release.activateAt <= localTime else { return false }
-        if readyFor >= patience { return true }
-        return neighbours.allSatisfy { line in
-            if let active = line?.active, active >= release.number { return true }
-            guard let line, line.target >= release.number else { return readyFor >= silenceMax }
-            return line.phase == .ready || line.phase.isFailure
-        }
     }
 }

@@ -2,7 +2,7 @@
 
 internal import MeshCore
 
-/// Decides which stored releases of one channel must stay, and in which order the others go.
+/// Decides which stored releases of one channel must be kept, and in which order to evict the rest.
 struct ChannelRetention {
     let catalog: ReleaseCatalog
     let server: RolloutMember
@@ -35,8 +35,8 @@ struct ChannelRetention {
         return manifests
     }
 
-    /// The files that stay while there is room: `count` past releases, including the active one and
-    /// its rollback, and all later ones.
+    /// The files that are kept while disk space allows: `count` past releases, including the active
+    /// one and its rollback, and all later ones.
     func retained(count: Int) -> Set<Digest> {
         var past: Set<Digest> = []
         let preferred: [Digest] = [serving.manifest, rollback(of: active), fallback].compactMap {

@@ -2,9 +2,9 @@
 
 package import MeshCore
 
-/// One channel on one server: which release to download, when to activate it, and what to keep.
+/// Decides for one content channel which release to download, when to activate it and what to keep.
 ///
-/// Events only record facts. `advance` then derives the next action from those facts, so the same
+/// Events only update state. `advance` then derives the next action from that state, so the same
 /// code handles a new release, a retry and a restart.
 package struct ChannelRollout: Sendable {
     /// The release that the server is working towards.
@@ -33,7 +33,6 @@ package struct ChannelRollout: Sendable {
     private let name: String
     var server: RolloutMember
     private let settings: RolloutSettings
-    /// The known releases.
     package internal(set) var catalog = ReleaseCatalog()
     /// The manifests whose files are complete on disk.
     package private(set) var stored: Set<Digest>
@@ -250,7 +249,7 @@ package struct ChannelRollout: Sendable {
         return effects
     }
 
-    /// A partition downloads a staged release before its own stage opens, to pass it on.
+    /// A shard of the centre downloads a staged release before its own stage opens, to pass it on.
     private func neededBySites(above floor: ReleaseNumber) -> Release? {
         guard server.isPartition else { return nil }
         return catalog.releases.reversed().prefix { $0.number > floor }.first {
@@ -259,7 +258,7 @@ package struct ChannelRollout: Sendable {
         }
     }
 
-    /// Whether the active release's files are missing, or are those of a duplicate that lost.
+    /// Whether the active release's files are missing, or another release has won its number.
     private func needsReload(_ release: Release) -> Bool {
         release.number == serving.active && !serving.servesRefused
             && (release.manifest != serving.manifest || !stored.contains(release.manifest))

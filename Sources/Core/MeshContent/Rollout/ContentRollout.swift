@@ -4,13 +4,14 @@ package import MeshCore
 
 /// Decides which content a server downloads, serves, reverts and deletes, and what it reports.
 ///
-/// A pure state machine: the node performs its effects on disk and on the network, and the
-/// simulator performs them in virtual time. Specified in the article `ContentProtocol`.
+/// Content is published to named channels as releases, which are signed, numbered sets of files. A
+/// server serves at most one release of each channel, and activates it only once it is complete.
+///
+/// This is a pure state machine: the server performs its effects on disk and on the network, and
+/// the simulator performs them in virtual time. The article `ContentProtocol` specifies it.
 package struct ContentRollout: Sendable {
-    /// The server that it decides for.
     package private(set) var server: RolloutMember
     private let settings: RolloutSettings
-    /// By name.
     package private(set) var channels: [String: ChannelRollout]
     /// The latest status of each server.
     package private(set) var statuses: [NodeID: [ChannelProgress]] = [:]

@@ -8,7 +8,7 @@ package enum DownloadObstacle: Equatable, Sendable, CustomStringConvertible {
     case outsideHours
     case notOffered
     case chunksUnavailable(count: Int, first: Digest)
-    /// A peer offers the data, but its answers do not arrive.
+    /// A peer offers the data, but its responses do not arrive.
     case unanswered
 
     /// Finds the obstacle to a download that has stopped advancing.

@@ -5,7 +5,7 @@ internal import MeshCrypto
 
 /// The releases of one channel that a server knows, and the decisions on their stages.
 package struct ReleaseCatalog: Sendable {
-    /// Oldest first.
+    /// Ordered from oldest to newest.
     package private(set) var releases: [Release] = []
     private var signed: [ReleaseNumber: SignedRelease] = [:]
     private var retired: Set<ReleaseNumber> = []

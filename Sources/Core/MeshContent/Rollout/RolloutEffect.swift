@@ -34,7 +34,7 @@ package enum RolloutEffect: Equatable, Sendable {
     package struct Retention: Equatable, Sendable {
         package let releases: Set<ReleaseNumber>
         package let manifests: Set<Digest>
-        /// The known manifests that go, and must no longer be offered.
+        /// The known manifests that are removed, and must no longer be offered.
         package let dropped: Set<Digest>
         /// Whether partial files stay, because an interrupted publisher may resume.
         package let keepsPartial: Bool
@@ -68,10 +68,10 @@ package struct StageDecision: Hashable, Sendable {
     package let release: ReleaseNumber
     /// The index of the stage that opens; nil halts the rollout.
     package let stage: Int?
-    /// If present, the record opens nothing: it is one partition's consent to opening the stage.
+    /// If present, the record does not open the stage, but is one central shard's vote to open it.
     package let vote: Vote?
 
-    /// A partition's finding that nothing in a range of sites delays a stage.
+    /// A shard's report that no site in a hash range delays the stage.
     package struct Vote: Hashable, Sendable {
         package let range: SiteRange
         /// Whether the previous stage has no server in the range.

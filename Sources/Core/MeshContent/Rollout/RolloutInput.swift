@@ -14,7 +14,7 @@ package enum RolloutInput: Sendable {
     case tick(sitePeers: [NodeID], fleet: [RolloutMember])
     /// This server's groups have changed.
     case regrouped(RolloutMember)
-    /// The ranges of sites that this server's partition owns; nil if it sees every site.
+    /// The ranges of sites that this server's shard of the centre owns; nil if it sees every site.
     case owns([SiteRange]?)
     /// The manifests that publishers are uploading. Their files are never removed.
     case uploads(channel: String, manifests: Set<Digest>)
@@ -38,7 +38,6 @@ package enum RolloutInput: Sendable {
 
 /// A replicated record that affects rollouts, decoded and verified.
 package enum RolloutRecord: Sendable {
-    /// A published release.
     case release(SignedRelease)
     /// A release that must not be served, because the root keys that authorised it were retired.
     case retired(channel: String, ReleaseNumber)
@@ -90,14 +89,14 @@ package struct RolloutTime: Sendable {
     }
 }
 
-/// What decides the stage of a server and the releases that it receives.
+/// The attributes of a server that determine its stage and the releases that it receives.
 package struct RolloutMember: Sendable {
     package let node: NodeID
     package let site: String
     package let groups: [String]
     /// Whether it may open stages. Such a server also receives the releases of every audience.
     package let isCoordinator: Bool
-    /// Whether it is a partition's server, from which sites of an earlier stage get their files.
+    /// Whether it belongs to a shard of the centre, and so supplies sites of earlier stages.
     let isPartition: Bool
 
     package init(
@@ -157,6 +156,5 @@ package struct StoredChannel: Sendable {
     /// The markers that earlier processes wrote.
     package var markers: [RolloutMarker: ReleaseNumber] = [:]
 
-    /// A channel with nothing on disk.
     package init() {}
 }

@@ -2,9 +2,9 @@
 
 /// Chooses the time that scheduled releases follow, from this host's clock and its peers'.
 ///
-/// Activating early does more harm than activating late, so a doubt is settled for the earlier
-/// clock. A clock that shows a time before releases were signed is certainly wrong, and is ignored.
-/// All times are seconds since 1970.
+/// Activating early does more harm than activating late, so in doubt the earlier clock is used. A
+/// clock that shows a time before releases were signed is certainly wrong, and is ignored. All
+/// times are seconds since 1970.
 package struct ScheduleClock: Equatable, Sendable {
     /// What peers say about this host's clock. An offset is positive if they are ahead.
     package enum Evidence: Sendable {
@@ -12,7 +12,7 @@ package struct ScheduleClock: Equatable, Sendable {
         case pending
         case absent
         case agreement
-        /// Peers of no higher rank disagree.
+        /// Some peers disagree, but they lack the authority to overrule this clock.
         case dispute(offset: Int64)
         /// The centre or a majority disagrees.
         case overruled(offset: Int64)
@@ -27,7 +27,7 @@ package struct ScheduleClock: Equatable, Sendable {
     package private(set) var now: Int64
     /// Whether a scheduled release may be activated by `now`.
     package private(set) var mayActivate = true
-    /// The latest that it can be; nil if the clocks are too doubtful to undo an activation.
+    /// An upper bound on the true time; nil if the clocks are too unreliable to undo an activation.
     package private(set) var latest: Int64?
 
     /// - Parameter signed: when the oldest and the newest known release were signed.

@@ -2,8 +2,8 @@
 
 internal import MeshCore
 
-/// Which release of a channel is served, whether its probe has passed, and what replaces it if the
-/// probe fails.
+/// Tracks which release of a channel is served, whether it has passed its probe (the health check
+/// after activation), and what replaces it if the probe fails.
 ///
 /// Markers are written before the change that they describe, so a crash between any two effects
 /// neither skips a probe nor loses the fallback.
@@ -41,7 +41,8 @@ struct ServingState: Sendable {
     /// Whether the release that is served has failed its probe.
     var servesRefused: Bool { active != nil && active == refused }
 
-    /// Whether a probe from a version that wrote no fallback marker is being repeated.
+    /// Whether the pending probe was begun by an older server version that wrote no fallback
+    /// marker.
     var lacksFallbackMarker: Bool { probe != nil && fallback == nil }
 
     /// Supplies the fallback that such a version would have chosen.
@@ -50,7 +51,7 @@ struct ServingState: Sendable {
     /// Starts serving a newer release.
     mutating func activate(_ release: Release) -> [RolloutEffect] {
         if probe == nil, !servesRefused { fallback = active }
-        // A duplicate with the same number replaces its twin, which cannot be served again.
+        // A release cannot fall back to another with the same number, because it replaces that one.
         if fallback == release.number { fallback = nil }
         switching = (release, false)
         guard hasProbe else { return [.activate(release)] }

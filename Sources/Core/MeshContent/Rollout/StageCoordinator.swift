@@ -6,7 +6,7 @@ internal import MeshTrust
 /// A central server's part in staged rollouts: it opens the next stage once the previous one has
 /// been healthy for the hold time, and halts the rollout if a server there rejects the release.
 ///
-/// A partition sees only its own sites, so it votes. The stage opens once all have voted.
+/// In a sharded centre each shard sees only its own sites, so a stage opens once all have voted.
 struct StageCoordinator: Sendable {
     /// How long to wait for a decision to come back as a record before writing it again.
     private static let retryDelay = Duration.seconds(5)
@@ -14,7 +14,7 @@ struct StageCoordinator: Sendable {
     private var healthySince: [StageDecision: Instant] = [:]
     private var writtenAt: [StageDecision: Instant] = [:]
 
-    /// The ranges that this server's partition owns; nil if it sees every site.
+    /// The ranges of sites that this server's shard owns; nil if it sees every site.
     var owned: [SiteRange]?
 
     /// Returns the decisions to write now.
@@ -26,7 +26,7 @@ struct StageCoordinator: Sendable {
     ) -> [StageDecision] {
         var healthy: [StageDecision: Instant] = [:]
         var decisions: [StageDecision] = []
-        // A readable fleet contains at least this server.
+        // The fleet always includes this server, so an empty list means that it could not be read.
         for (release, stage) in pending where !fleet.isEmpty {
             let (channel, number) = (release.channel, release.number)
             let previous: [RolloutMember] = fleet.filter { $0.stage(in: release) == stage - 1 }
@@ -37,7 +37,8 @@ struct StageCoordinator: Sendable {
                 }
                 let consent = StageDecision(
                     channel: channel, release: number, stage: stage, vote: vote)
-                // Other failures, such as a full disk, say nothing about the release: they delay.
+                // Only a failed probe halts the rollout. Other failures, such as a full disk, say
+                // nothing about the release and merely delay the stage.
                 if lines.contains(where: { $0?.phase == .refused && $0?.target == number }) {
                     decisions.append(StageDecision(channel: channel, release: number, stage: nil))
                 } else if lines.isEmpty {

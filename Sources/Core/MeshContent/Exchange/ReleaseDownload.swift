@@ -2,7 +2,7 @@
 
 internal import MeshCore
 
-/// One release that is being fetched: what is missing, what was asked for.
+/// The state of one release's download: first its manifest, then each of its chunks.
 struct Fetch {
     enum Chunk: UInt8 {
         case missing
@@ -13,17 +13,17 @@ struct Fetch {
     let manifest: Digest
     let audience: Audience
     let manifestByteCount: Int
-    /// The release whose files are there already, as a base for edits.
+    /// The manifest of a stored release against which peers may send patches.
     let old: Digest?
     var manifestBytes: [UInt8] = []
     var isManifestAsked = false
     var layout: Layout?
     var chunks: [Chunk] = []
     var missing = 0
-    /// Where the search for the next chunk goes on.
+    /// The index at which the search for missing chunks resumes.
     var cursor = 0
     var bases: [Int: (run: [Int], base: [Int])] = [:]
-    /// What has come since neighbours were last told.
+    /// The chunks that have arrived since the last announcement to peers.
     var fresh: [Int] = []
     var bytesHere: UInt64 = 0
 
@@ -54,13 +54,13 @@ struct Fetch {
         fresh.append(place)
     }
 
-    /// What to ask a peer for next.
+    /// Chooses the chunks of the next request to a peer, rarest first, and marks them as requested.
     ///
     /// - Parameters:
-    ///   - most: bytes of one request.
-    ///   - has: whether the peer holds a place.
-    ///   - isElsewhere: whether a nearer peer does, who will be asked.
-    ///   - holders: how many peers hold a place.
+    ///   - bytesMax: no chunk is added once the request has reached this size.
+    ///   - has: whether the peer has a chunk.
+    ///   - hasNearerSource: whether a nearer peer has it, and will be asked instead.
+    ///   - holders: how many other peers have it.
     mutating func next(
         _ tuning: ContentTuning, bytes most: Int, has: (Int) -> Bool, isElsewhere: (Int) -> Bool,
         holders: (Int) -> Int
@@ -87,7 +87,7 @@ struct Fetch {
         var places: [Int] = []
         var bytes = 0
         var place = first
-        // Neighbours in the list are neighbours on disk.
+        // Request consecutive chunks, because they are adjacent on disk.
         while place < chunks.count, chunks[place] == .missing, has(place), !isElsewhere(place),
             places.count < tuning.requestChunks, bytes < most,
             bases[place] == nil || place == first
@@ -109,7 +109,7 @@ struct Fetch {
 }
 
 extension [Int] {
-    /// Ascending numbers as ranges.
+    /// The numbers, sorted and merged into ranges.
     var ranges: [Range<Int>] {
         var ranges: [Range<Int>] = []
         for number in sorted() {

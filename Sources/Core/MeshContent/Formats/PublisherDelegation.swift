@@ -4,27 +4,27 @@ package import MeshCore
 package import MeshCrypto
 package import MeshTrust
 
-/// Who may publish to a channel: a set of keys and how many must sign, under the root's threshold.
+/// A document in which the mesh's root keys authorise a set of keys to publish to one channel. File
+/// names, messages and the format specification call it a charter.
 ///
-/// A charter of a higher epoch replaces those before, and versions begin anew under it: so a stolen
-/// key's huge version is outranked by new keys. It travels with every release that it authorises.
+/// A delegation replaces those with lower epochs, and version numbers restart under it. New keys
+/// therefore outrank any version signed with a stolen key. Every release includes its delegation.
 package struct Charter: Hashable, Sendable {
-    /// The channel.
     package let channel: String
-    /// Counts the channel's sets of keys, from 1.
+    /// Starts at 1, and increases whenever the channel's keys are replaced.
     package let epoch: UInt32
     /// How many publish keys must sign a release.
     package let threshold: UInt8
-    /// The publish keys, ascending.
+    /// The publish keys, in ascending order.
     package let keys: [Bytes32]
     /// The signed bytes.
     package let body: [UInt8]
-    /// One signature of each signing root key, by its index, ascending.
+    /// The signatures of the root keys, ordered by key index.
     package let signatures: [IndexedSignature]
-    /// Whether it counts; false for one by root keys of an earlier version that no list names.
+    /// False if it was signed by retired root keys and is not on the root document's allowlist.
     package let stands: Bool
 
-    /// Signs a charter with a mesh's root keys; the caller has checked names and counts.
+    /// Signs a delegation with the root keys. The caller must validate the name and the counts.
     package init(
         channel: String, epoch: UInt32, threshold: UInt8, keys: [Bytes32], root: RootDocument,
         signers: [SigningKey]
@@ -48,10 +48,10 @@ package struct Charter: Hashable, Sendable {
         stands = true
     }
 
-    /// Decodes a charter and verifies it against the root document.
+    /// Decodes a delegation and verifies it against the root document.
     ///
-    /// One by root keys of an earlier version is a charter still, since every server must keep the
-    /// same records; its releases are served only if it `stands`.
+    /// A delegation signed by retired root keys is accepted, because all servers must store the
+    /// same records. Its releases are served only if `isTrusted` is true.
     package init(from reader: inout WireReader, root: RootDocument) throws(ContentRefusal) {
         do throws(WireError) {
             body = try reader.medium("charter", limit: 1024)
@@ -101,18 +101,15 @@ package struct Charter: Hashable, Sendable {
         }
     }
 
-    /// The signed bytes, then the signatures.
     package func encode(to writer: inout WireWriter) {
         writer.medium(body)
         IndexedSignature.encode(signatures, to: &writer)
     }
 }
 
-/// A signature with the place of its key in a list.
+/// One signature of a threshold scheme, with the index of its key in the list of authorised keys.
 package struct IndexedSignature: Hashable, Sendable {
-    /// The key's place.
     package let index: UInt8
-    /// The signature.
     package let signature: Signature
 
     static func sign(
@@ -149,7 +146,8 @@ package struct IndexedSignature: Hashable, Sendable {
         }
     }
 
-    /// Every signature must be good: one that is not is evidence of a forger, not of a majority.
+    /// One invalid signature fails the check even if the rest suffice, because it indicates
+    /// forgery.
     static func verify(
         _ list: [IndexedSignature], _ body: [UInt8], context: SigningContext, mesh: MeshID,
         keys: [Bytes32], threshold: Int
@@ -162,36 +160,5 @@ package struct IndexedSignature: Hashable, Sendable {
             }
         }
         guard list.count >= threshold else { throw .belowThreshold(list.count, of: threshold) }
-    }
-}
-
-/// Why a charter, a release, a manifest or a chunk was refused; nothing of it is kept.
-package enum ContentRefusal: Error, Hashable {
-    /// Not the bytes of what it claims to be.
-    case malformed(String, WireError)
-    /// A signature that does not verify.
-    case badSignature
-    /// Too few signatures.
-    case belowThreshold(Int, of: Int)
-    /// The release is of another channel than its charter, or stands under another key.
-    case wrongChannel
-    /// The manifest or the chunk has another hash or size.
-    case wrongHash
-    /// A path that no server may write, with the reason.
-    case badPath(String, String)
-}
-
-extension ContentRefusal: CustomStringConvertible {
-    /// What is wrong, for a person.
-    package var description: String {
-        switch self {
-        case .malformed(let what, let error): "the \(what) is malformed: \(error)"
-        case .badSignature: "a signature does not verify"
-        case .belowThreshold(let count, let threshold):
-            "\(count) keys have signed; \(threshold) must"
-        case .wrongChannel: "the release is not for this channel"
-        case .wrongHash: "the bytes do not have the promised hash"
-        case .badPath(let path, let reason): "'\(path)': \(reason)"
-        }
     }
 }

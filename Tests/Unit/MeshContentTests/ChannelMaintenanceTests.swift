@@ -7,7 +7,7 @@ import Testing
 
 @testable import MeshContent
 
-@Suite struct `The clock of schedules` {
+@Suite struct `The clock for scheduled releases` {
     private let now: Int64 = 1_800_000_000
     private let day: Int64 = 86_400
 
@@ -22,7 +22,7 @@ import Testing
         #expect(clock(now, .overruled(offset: 400 * day)).now == now)
     }
 
-    @Test func `takes the earlier clock in a dispute, and undoes only by the later`() {
+    @Test func `activates by the earlier of two disputed clocks and reverts by the later`() {
         let (fast, right) = (
             clock(now + day, .dispute(offset: -day)), clock(now, .dispute(offset: day))
         )
@@ -30,7 +30,7 @@ import Testing
         #expect(fast.latest == now + day && right.latest == now + day)
     }
 
-    @Test func `undoes nothing by a time before the releases were signed`() {
+    @Test func `reverts no activation if it shows a time before the releases were signed`() {
         #expect(clock(0, .absent).latest == nil)
         #expect(clock(now - 50 * day, .absent).latest == nil)
         #expect(clock(0, .agreement).latest == nil)
@@ -38,12 +38,12 @@ import Testing
         #expect(clock(now, .absent).latest == now)
     }
 
-    @Test func `neither activates nor undoes while peers may still answer`() {
+    @Test func `neither activates nor reverts while peers may still respond`() {
         #expect(!clock(now, .pending).mayActivate && clock(now, .pending).latest == nil)
     }
 }
 
-@Suite struct `The upkeep of a channel` {
+@Suite struct `Channel maintenance` {
     private let channel: Channel
     private let time = RolloutTime(
         monotonic: Instant(nanoseconds: 0), local: "2030-01-01T12:00", latest: "2030-01-01T12:05")
@@ -93,7 +93,7 @@ import Testing
         #expect(rollout.evictable(at: time).map(\.number.version) == [2, 8])
     }
 
-    @Test func `undoes an early activation, and leaves one within the margin`() {
+    @Test func `reverts an early activation unless it is within the clock margin`() {
         let (due, early) = (release(2), release(4, at: "2030-01-01T12:06"))
         #expect(start([due, early], active: early).effects.contains(.activate(due)))
         #expect(start([early], active: early).effects.contains(.deactivate(channel: "menu")))
@@ -105,10 +105,14 @@ import Testing
         "main.3f9a1c7e.js", "assets/index-BxK3_a9Z.css", "index-BxK3_a9Z.js.map", "123456.js",
         "img/logo-Dk2mQx7a.png", "3f9a1c7e/logo.png",
     ])
-    func `recognises fingerprints`(path: String) { #expect(Fingerprint.isPresent(in: path)) }
+    func `recognises a content hash in a file name`(path: String) {
+        #expect(Fingerprint.isPresent(in: path))
+    }
 
     @Test(arguments: [
         "app.js", "menu-20261224.pdf", "menu-Summer24.pdf", "offer.3f9a1c7e.html", "3f9a1c7e", "",
     ])
-    func `takes no other name for one`(path: String) { #expect(!Fingerprint.isPresent(in: path)) }
+    func `finds no content hash in other file names`(path: String) {
+        #expect(!Fingerprint.isPresent(in: path))
+    }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A set of places of one manifest, a bit each.
+/// A bit set of the indices of a release's chunks.
 struct Places: Sendable {
     private var words: [UInt64] = []
 
@@ -9,7 +9,8 @@ struct Places: Sendable {
         return word < words.count && words[word] >> UInt64(place & 63) & 1 == 1
     }
 
-    /// - Parameter range: within the limits of a manifest, which the caller has checked.
+    /// The caller must check `range` against the limits of a manifest, because the set grows to
+    /// fit.
     mutating func insert(_ range: Range<Int>) {
         let most = (range.upperBound + 63) >> 6
         if words.count < most { words += [UInt64](repeating: 0, count: most - words.count) }

@@ -1,49 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import MeshCore
+internal import MeshCore
 internal import MeshCrypto
 
-/// What is on a server's disk of releases: the exchange of chunks runs where it lives.
-///
-/// Chunks are named by manifest and place: the place in the list of the manifest's different
-/// chunks, in the order in which they first stand in it.
-package protocol ContentShelf {
-    /// A manifest's bytes, if they are here.
-    func manifestBytes(_ manifest: Digest) -> [UInt8]?
-    /// A release's layout, if its manifest is here.
-    func layout(_ manifest: Digest) -> Layout?
-    /// Whether a chunk is here.
-    func holds(_ manifest: Digest, _ place: Int) -> Bool
-    /// A chunk's bytes, checked against its name; nil if they are not here or not whole any more.
-    mutating func read(_ manifest: Digest, _ place: Int) -> [UInt8]?
-    /// Keeps a chunk that was checked.
-    ///
-    /// - Returns: whether it is kept.
-    mutating func write(_ manifest: Digest, _ place: Int, bytes: [UInt8]) -> Bool
-}
-
-/// A manifest with what is worked out from it once.
+/// A manifest with lookup tables between its files and its distinct chunks.
 package final class Layout: Sendable {
-    /// Where a chunk stands: file, offset within it.
+    /// One occurrence of a chunk: the index of a file, and a byte offset in it.
     package struct Position: Sendable {
-        /// The file's index.
         package let file: Int
-        /// Bytes before it.
         package let offset: UInt64
     }
 
-    /// The manifest.
     package let manifest: Manifest
-    /// The different chunks, in the order in which they first stand.
+    /// The distinct chunks in order of first occurrence. A chunk index refers to this array.
     package let chunks: [Manifest.Chunk]
-    /// Every position of each of them.
+    /// All occurrences of each chunk, by chunk index.
     package let positions: [[Position]]
-    /// The places of each file's chunks.
+    /// For each file, the indices of its chunks.
     package let places: [[Int32]]
-    /// A hash of each file's content: equal on every server.
+    /// A hash of each file's content, which is the same on every server.
     package let etags: [String]
 
-    /// Lays a manifest out.
     package init(_ manifest: Manifest) {
         self.manifest = manifest
         var chunks: [Manifest.Chunk] = []
@@ -81,10 +58,11 @@ package final class Layout: Sendable {
         self.places = places
     }
 
-    /// For each place of this layout that another lacks: the run of lacking places it stands in
-    /// within its file, and what stands in the other's file of the same path in their stead.
+    /// Finds the chunks of an older release against which the changed chunks can be patched.
     ///
-    /// An edit then has a base: the old chunks between the same two neighbours.
+    /// The result maps the index of each new chunk to its `run` of consecutive new chunks and to
+    /// their `base`: the chunks between the same unchanged neighbours in the old version of the
+    /// file.
     package func bases(in old: Layout) -> [Int: (run: [Int], base: [Int])] {
         let oldFiles = Dictionary(
             old.manifest.files.enumerated().map { ($0.element.path, $0.offset) },
@@ -106,14 +84,14 @@ package final class Layout: Sendable {
                 }
                 var end = start
                 while end < file.chunks.count, !oldIDs.contains(file.chunks[end].id) { end += 1 }
-                // Up to the next chunk that both have, or the file's end.
+                // The base ends at the next chunk that both versions share, or with the file.
                 let stop =
                     end < file.chunks.count
                     ? theirs[cursor...].firstIndex(of: file.chunks[end].id) ?? cursor
                     : theirs.count
                 let run = Self.distinct(places[index][start..<end])
                 let base = old.places[other][cursor..<max(cursor, stop)].map(Int.init)
-                // Longer runs than one answer takes are asked for chunk by chunk.
+                // A run that does not fit into one response is requested without a base.
                 if !base.isEmpty, base.count <= 32, run.count <= 32,
                     size(of: run) <= ContentMessage.givenBytesMax,
                     old.size(of: base) <= ContentMessage.givenBytesMax

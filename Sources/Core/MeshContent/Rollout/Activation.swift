@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Decides when to activate a downloaded release, so that a site's servers switch together.
+package enum Activation {
+    /// A working neighbour reports a release as soon as it has the record. One that has not after
+    /// this long cannot store or send anything, and must not hold its site back.
+    private static let silenceMax: Duration = .seconds(10)
+
+    /// Whether the activation time has come, and either every neighbour is ready or has failed, or
+    /// the wait for them has timed out.
+    ///
+    /// - Parameters:
+    ///   - readyFor: how long ago the download completed.
+    ///   - localTime: the site's clock, as `yyyy-MM-ddTHH:mm`.
+    ///   - neighbours: the latest status of each other live server of the site, if it has one.
+    package static func isDue(
+        _ release: Release, readyFor: Duration, patience: Duration, localTime: String,
+        neighbours: [ChannelProgress?]
+    ) -> Bool {
+        guard release.activateAt <= localTime else { return false }
+        if readyFor >= patience { return true }
+        return neighbours.allSatisfy { line in
+            if let active = line?.active, active >= release.number { return true }
+            guard let line, line.target >= release.number else { return readyFor >= silenceMax }
+            return line.phase == .ready || line.phase.isFailure
+        }
+    }
+}
