@@ -6,8 +6,8 @@ internal import MeshCore
 
 /// The metadata that changes whenever a file does.
 ///
-/// No program can set the change time, so it reveals a write whose modification time was put back.
-/// It also moves when a hard link is added or removed, so a new stamp does not prove damage.
+/// No program can set the change time, so it reveals a write even if the modification time was
+/// reset. It also moves when a hard link is added or removed, so a new stamp does not prove damage.
 package struct FileStamp: Equatable, Sendable {
     private let identity: SIMD3<UInt64>
     private let times: SIMD4<Int>
@@ -29,7 +29,7 @@ package struct FileStamp: Equatable, Sendable {
     fileprivate var isRecent: Bool { (times[0] &- time(nil)).magnitude <= 2 }
 }
 
-/// An open file of a stored release, which yields only the bytes that its manifest names.
+/// An open file of a stored release, which returns only bytes that match the manifest's hashes.
 package final class ReleaseFile: Sendable {
     package enum Failure: Error {
         /// The file is missing, unreadable or modified.

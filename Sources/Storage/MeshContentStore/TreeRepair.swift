@@ -7,13 +7,14 @@ package import MeshCore
 internal import MeshIdentity
 package import MeshStore
 
-/// Finds the damage in one complete tree, and repairs what needs no download.
+/// Finds missing and modified files in the directory (tree) of a completely downloaded release, and
+/// repairs those that need no download.
 package struct TreeRepair {
     private let shelf: DiskShelf
     private let manifest: Digest
     private let tree: DiskShelf.Tree
 
-    /// Nil unless the shelf has the whole tree.
+    /// Returns nil unless the tree is complete.
     package init?(_ manifest: Digest, on shelf: DiskShelf) {
         guard let tree = shelf.trees[manifest], tree.isWhole else { return nil }
         (self.shelf, self.manifest, self.tree) = (shelf, manifest, tree)
@@ -27,8 +28,8 @@ package struct TreeRepair {
     /// The number of files that must not be served.
     package var damagedFileCount: Int { tree.damagedFiles.count }
 
-    /// Checks these files and the misshapen ones, and copies damaged chunks from wherever else this
-    /// server has them. `DiskShelf.damaged` then lists what must be downloaded.
+    /// Checks the suspect files and those with wrong metadata, and restores damaged chunks from
+    /// other local copies. `DiskContentStore.damaged` then lists what must be downloaded.
     ///
     /// - Returns: how many files were damaged before the repair.
     package func run(suspects: Set<Int>) -> Int {
@@ -90,7 +91,7 @@ package struct TreeRepair {
         DiskShelf.isRegular(path(index), size: tree.layout.manifest.files[index].byteCount)
     }
 
-    /// Gives a file its type, size and mode again, and marks the chunks that are wrong in it.
+    /// Restores a file's type, size and mode, and marks its damaged chunks.
     ///
     /// - Returns: false if that must be tried again later.
     private func inspect(_ index: Int) -> Bool {

@@ -8,28 +8,29 @@ internal import MeshCrypto
 internal import MeshIdentity
 package import MeshStore
 
-/// Releases on disk as plain files that any program can read, each byte of them once.
+/// Stores releases as plain files that any program can read. A tree is the directory that holds the
+/// files of one manifest.
 ///
 /// ```
-/// CHANNEL/active        → releases/E.V              changed by one rename
-/// CHANNEL/releases/E.V  → ../trees/HASH             one for each release that is kept
-/// CHANNEL/trees/HASH/   the files, read-only; equal files of several trees are hard links
-/// CHANNEL/trees/HASH.part/   files that are being fetched
-/// CHANNEL/trees/HASH.damaged the indexes of the files that await repair
-/// .manifests/HASH       manifests of all trees
+/// CHANNEL/active              → releases/E.V, switched by an atomic rename
+/// CHANNEL/releases/E.V        → ../trees/HASH, one link for each retained release
+/// CHANNEL/trees/HASH/         read-only files; identical files of several trees are hard links
+/// CHANNEL/trees/HASH.part/    a tree that is being downloaded
+/// CHANNEL/trees/HASH.damaged  the indexes of the files that await repair
+/// .manifests/HASH             the manifest of each tree
 /// ```
 ///
-/// There is no store of chunks beside the files: a chunk is read from the file it stands in. One
-/// thread owns the shelf.
+/// Chunks are not stored separately, but read from the files that contain them and verified. A tree
+/// gets its final name only once it is complete and synced. Only one thread may use the store.
 package final class DiskShelf: ContentShelf {
     final class Tree {
         let channel: String
         let layout: Layout
         var path: String
         var isWhole: Bool
-        /// Chunks that are there; meaningless once the tree is whole.
+        /// Whether each chunk has been written. It is unused once the tree is complete.
         var here: [Bool]
-        /// Chunks of a whole tree whose bytes have changed on disk.
+        /// The chunks of a complete tree whose bytes have changed on disk.
         var damaged: Set<Int> = []
         /// Files that are believed to be damaged, and whose chunks have yet to be checked.
         var suspects: Set<Int> = []
@@ -50,22 +51,22 @@ package final class DiskShelf: ContentShelf {
         }
     }
 
-    /// The folder of all channels.
+    /// The directory that contains all channels.
     package let root: String
     var trees: [Digest: Tree] = [:]
-    /// Where chunks of whole trees stand, so that none is fetched twice.
+    /// Locates the chunks of complete trees by hash, so that none is downloaded twice.
     var index: [Digest: (tree: Digest, place: Int32)] = [:]
-    /// Files of whole trees by their content, to be linked instead of written.
+    /// The paths of complete trees' files by content hash, so that duplicates can be hard-linked.
     var files: [Digest: String] = [:]
-    /// Whole trees in which a chunk was found changed since this was last asked.
+    /// The complete trees in which `read` has found damage since the last `takeNewlyDamaged`.
     private var found: Set<Digest> = []
-    /// The manifest that was read last, since it is asked for in parts.
+    /// Caches the latest manifest, because peers request it in parts.
     private var lastManifest: (id: Digest, bytes: [UInt8])?
-    /// Bytes that stay free whatever is published.
+    /// The disk space, in bytes, that releases must leave free for records.
     let reserve: UInt64
     let folders: ShelfFolders
 
-    /// Opens or makes the folder and finds the trees in it.
+    /// Opens or creates the directory, and loads its complete trees.
     ///
     /// - Parameter report: receives the failures that no method returns.
     package init(
@@ -120,9 +121,9 @@ package final class DiskShelf: ContentShelf {
         return Blake2b.hash(bytes)
     }
 
-    // MARK: ContentShelf
+    // MARK: ContentStore
 
-    /// A manifest's bytes, checked against its name.
+    /// Returns nil if the manifest is missing or does not match its hash.
     package func manifestBytes(_ manifest: Digest) -> [UInt8]? {
         if let lastManifest, lastManifest.id == manifest { return lastManifest.bytes }
         guard let data = FileManager.default.contents(atPath: "\(root)/.manifests/\(manifest)")
@@ -133,22 +134,20 @@ package final class DiskShelf: ContentShelf {
         return bytes
     }
 
-    /// Whole trees in which a chunk was found changed since this was last asked.
     package func takeFound() -> [Digest] {
         defer { found = [] }
         return found.sorted()
     }
 
-    /// A tree's layout.
     package func layout(_ manifest: Digest) -> Layout? { trees[manifest]?.layout }
 
-    /// Whether a chunk is there and, so far as is known, whole.
+    /// Whether a chunk is stored and not known to be damaged.
     package func holds(_ manifest: Digest, _ place: Int) -> Bool {
         guard let tree = trees[manifest] else { return false }
         return tree.isWhole ? !tree.damaged.contains(place) : tree.here[place]
     }
 
-    /// A chunk's bytes, checked against its name.
+    /// Returns the first intact copy of a chunk. If none is left, marks it as damaged or missing.
     package func read(_ manifest: Digest, _ place: Int) -> [UInt8]? {
         guard let tree = trees[manifest], holds(manifest, place) else { return nil }
         for position in tree.layout.positions[place] {
@@ -167,10 +166,9 @@ package final class DiskShelf: ContentShelf {
         return nil
     }
 
-    /// What was found where a chunk should be.
     enum Look {
         case sound([UInt8]), changed
-        /// Files or memory have run out in this process or system: that says nothing of the chunk.
+        /// The process is out of descriptors or memory, so the chunk may well be intact.
         case notNow
     }
 
@@ -187,7 +185,7 @@ package final class DiskShelf: ContentShelf {
         return Manifest.id(of: bytes) == chunk.id ? .sound(bytes) : .changed
     }
 
-    /// Keeps a chunk at all its positions.
+    /// Writes a chunk to every position at which it occurs.
     package func write(_ manifest: Digest, _ place: Int, bytes: [UInt8]) -> Bool {
         guard let tree = trees[manifest] else { return false }
         for position in tree.layout.positions[place] {
@@ -235,7 +233,7 @@ package final class DiskShelf: ContentShelf {
         }
     }
 
-    /// Makes an empty file of some size, where there is none or an unfinished one.
+    /// Creates a file if necessary, makes it writable and sets its size.
     static func makeFile(_ path: String, _ size: UInt64) -> Bool {
         // Without the folder, `open` fails below.
         try? makeFolder(DataDirectory.folder(of: path))
@@ -243,13 +241,13 @@ package final class DiskShelf: ContentShelf {
         let file = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o644)
         guard file >= 0 else { return false }
         defer { close(file) }
-        // Web servers read what this process may keep from others by its mask.
+        // Web servers must be able to read the file, whatever this process's umask.
         fchmod(file, 0o644)
         return ftruncate(file, off_t(size)) == 0
     }
 
     static func put(_ bytes: [UInt8], _ path: String, offset: UInt64) -> Bool {
-        // A repaired file is read-only to others; its owner may write again.
+        // The files of a complete tree are read-only, so a repair must first make them writable.
         var file = open(path, O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
         if file < 0, errno == EACCES, chmod(path, 0o644) == 0 {
             file = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC)

@@ -19,8 +19,8 @@ package struct ShelfSpace {
         return (needed &+ shelf.reserve) - min(needed &+ shelf.reserve, free)
     }
 
-    /// The bytes to write for a release and for the other unfinished ones, and the bytes that are
-    /// free. Nil if the file system does not tell.
+    /// The bytes still to be written for this release and all unfinished ones, and the free bytes.
+    /// Returns nil if `statvfs` fails.
     func demand(of manifest: Manifest, id: Digest) -> (needed: UInt64, free: UInt64)? {
         var needed = manifest.files.reduce(0 as UInt64) {
             $0 + (shelf.files[DiskShelf.content(of: $1)] == nil ? $1.byteCount : 0)
@@ -35,10 +35,10 @@ package struct ShelfSpace {
         return (needed, UInt64(system.f_bavail) * UInt64(system.f_frsize))
     }
 
-    /// The bytes that each tree frees if they are removed in this order. A file frees nothing until
-    /// its last hard link goes.
+    /// The bytes that each release's directory frees if they are removed in this order. A file
+    /// frees nothing until its last hard link is removed.
     ///
-    /// - Parameter incoming: a release about to be stored. Its files would be written again.
+    /// - Parameter incoming: a release about to be stored. Files that it shares free nothing.
     package func freed(byRemoving manifests: [Digest], before incoming: Manifest? = nil) -> [UInt64]
     {
         let reused = Set((incoming?.files ?? []).map { DiskShelf.content(of: $0) })
@@ -59,7 +59,7 @@ package struct ShelfSpace {
         }
     }
 
-    /// The fewest leading candidates whose removal makes a release fit. None if all would not do.
+    /// The shortest prefix of `candidates` whose removal makes a release fit; empty if none does.
     package func evictions(
         for manifest: Manifest, id: Digest, among candidates: [Digest]
     ) -> [Digest] {

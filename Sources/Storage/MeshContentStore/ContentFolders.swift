@@ -4,8 +4,8 @@ internal import FoundationEssentials
 internal import Glibc
 internal import MeshIdentity
 
-/// The shelf's file operations that have no caller to return an error to. Failures are reported,
-/// and an absent file is no failure.
+/// The content store's best-effort file operations. Failures are reported instead of thrown, and a
+/// missing file is not a failure.
 struct ShelfFolders {
     private let report: (_ operation: String, any Error) -> Void
 

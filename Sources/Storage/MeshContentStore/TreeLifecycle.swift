@@ -6,12 +6,12 @@ package import MeshContent
 package import MeshCore
 package import MeshStore
 
-/// From a manifest to a folder that is served.
+/// The life cycle of a tree, which is the directory of one release's files: its creation,
+/// completion, activation, removal and scrubbing.
 extension DiskShelf {
-    /// Begins a tree, or goes on with one: lays its files out, and fills them from what is here.
+    /// Creates or resumes a tree, and fills its files with the chunks that this server already has.
     ///
-    /// - Returns: whether the manifest is good; a bad one is refused whole.
-    /// - Throws: where it does not fit on the disk, before anything is fetched.
+    /// - Throws: if the manifest is invalid or the release does not fit on the disk.
     package func begin(_ manifest: Digest, _ bytes: [UInt8], channel: String) throws(StoreError) {
         if trees[manifest] != nil { return }
         let decoded: Manifest
@@ -38,7 +38,7 @@ extension DiskShelf {
         try Self.makeFolder(tree.path)
         try Self.makeFolder("\(root)/\(channel)/releases")
         try save(manifest, bytes)
-        // A place is here if all its positions are.
+        // A chunk counts as stored unless `prepareFile` finds it missing at some position.
         tree.here = Array(repeating: true, count: layout.chunks.count)
         for (number, file) in decoded.files.enumerated() { try lay(file, number, tree: tree) }
         trees[manifest] = tree
@@ -74,7 +74,7 @@ extension DiskShelf {
         var offset: UInt64 = 0
         for (chunk, place) in zip(file.chunks, tree.layout.places[number]) {
             defer { offset += UInt64(chunk.byteCount) }
-            // What an earlier run wrote is there if it has its name.
+            // Keep what an interrupted download wrote, if it matches the hash.
             if !isNew, let bytes = Self.bytes(path, offset, count: Int(chunk.byteCount)),
                 Manifest.id(of: bytes) == chunk.id
             {
@@ -100,7 +100,7 @@ extension DiskShelf {
         }
     }
 
-    /// Makes a whole tree of one whose chunks are all there: synced, read-only, under its name.
+    /// Completes a tree that has all its chunks: makes it read-only, syncs it and renames it.
     package func finish(_ manifest: Digest) throws(StoreError) {
         guard let tree = trees[manifest] else { return }
         if tree.isWhole { return restoreModes(tree) }
@@ -123,8 +123,8 @@ extension DiskShelf {
         }
     }
 
-    /// Syncs all files and folders of a tree: by one call for the whole file system where libc has
-    /// it (`syncfs`, which Swift's Glibc does not show), else file by file.
+    /// Syncs a tree with one `syncfs` call if libc has it, and otherwise file by file. Swift's
+    /// Glibc module does not export `syncfs`, so it is looked up at run time.
     private func syncAll(_ tree: Tree) throws(StoreError) {
         typealias SyncFS = @convention(c) (CInt) -> CInt
         if let symbol = dlsym(nil, "syncfs") {
@@ -136,7 +136,7 @@ extension DiskShelf {
         var folders: Set<String> = [tree.path]
         for file in tree.layout.manifest.files {
             let path = "\(tree.path)/\(file.path)"
-            // What is linked from another tree was synced with that.
+            // A file that is hard-linked from another tree was synced with that tree.
             if isAlone(path) { try sync(path) }
             folders.insert(DataDirectory.folder(of: path))
         }
@@ -157,15 +157,14 @@ extension DiskShelf {
         }
     }
 
-    /// Where a whole tree is.
+    /// The path of a tree; nil unless it is complete.
     package func folder(_ manifest: Digest) -> String? {
         trees[manifest].flatMap { $0.isWhole ? $0.path : nil }
     }
 
-    /// Whether a tree is there whole.
     package func isWhole(_ manifest: Digest) -> Bool { trees[manifest]?.isWhole == true }
 
-    /// Makes a release the one that is served: by one rename, so old or new and never between.
+    /// Switches a channel to a release with one rename, so the switch is atomic.
     package func activate(
         _ channel: String, _ number: ReleaseNumber, manifest: Digest
     ) throws(StoreError) {
@@ -187,16 +186,15 @@ extension DiskShelf {
         }
     }
 
-    /// Notes something of a channel's release for the next start; nil forgets it.
+    /// Saves a rollout marker for the next start, or removes it if `number` is nil.
     ///
-    /// Where it can't be kept, the next start knows less, and tries or trusts once more.
+    /// If that fails, the next process may retry a refused release or skip a probe.
     package func mark(_ channel: String, _ mark: RolloutMarker, number: ReleaseNumber?) {
         let path = "\(root)/\(channel)/\(mark.rawValue)"
         guard let number else { return folders.remove(path) }
         folders.write("\(number)\n", to: path)
     }
 
-    /// What was noted.
     func marked(_ channel: String, _ mark: RolloutMarker) -> ReleaseNumber? {
         FileManager.default.contents(atPath: "\(root)/\(channel)/\(mark.rawValue)").flatMap {
             ReleaseNumber(String(decoding: $0.prefix(64), as: UTF8.self).prefix { $0 != "\n" })
@@ -233,10 +231,9 @@ extension DiskShelf {
         return target.split(separator: "/").last.flatMap { Hex.decode($0) }.flatMap { Digest($0) }
     }
 
-    /// Removes the trees of a channel that no kept release has, and links to releases beyond.
+    /// Removes a channel's trees and release links, except the given ones.
     ///
-    /// - Parameter sparesUnfinished: whether trees that are not whole stay: a publisher may be at
-    ///   them.
+    /// - Parameter sparesUnfinished: whether to keep partial trees, whose upload may be resumed.
     package func collect(
         _ channel: String, keeping manifests: Set<Digest>, numbers: Set<ReleaseNumber>,
         sparesUnfinished: Bool = false
@@ -269,7 +266,7 @@ extension DiskShelf {
         }
     }
 
-    /// Lets go of what was fetched of a release that is not wanted any more.
+    /// Deletes the partial download of a release.
     package func dropUnfinished(_ manifest: Digest) {
         guard let tree = trees[manifest], !tree.isWhole else { return }
         trees[manifest] = nil
@@ -295,19 +292,16 @@ extension DiskShelf {
 
     // MARK: Scrub
 
-    /// Reads chunks of whole trees and finds those whose bytes have changed.
+    /// Verifies about `budget` bytes of a complete tree, beginning at the chunk index `start`.
     ///
-    /// - Parameters:
-    ///   - start: where the last step ended.
-    ///   - budget: bytes to read.
-    /// - Returns: where the next step begins; nil at the end.
+    /// - Returns: the index at which to continue (nil at the end), and the damaged chunks.
     package func scrub(
         _ manifest: Digest, from start: Int, budget: Int
     ) -> (next: Int?, damaged: [Int]) {
         guard let tree = trees[manifest], tree.isWhole else { return (nil, []) }
         var (place, bytes, damaged) = (start, 0, [Int]())
         while place < tree.layout.chunks.count, bytes < budget {
-            // Where files cannot be opened now, it is looked again later.
+            // If the files cannot be opened now, the next call retries this chunk.
             guard let isSound = isSound(tree, place) else { break }
             bytes += Int(tree.layout.chunks[place].byteCount)
             if !isSound {
@@ -319,9 +313,7 @@ extension DiskShelf {
         return (place < tree.layout.chunks.count ? place : nil, damaged)
     }
 
-    /// Every position of a chunk is looked at: one good copy does not make another good.
-    ///
-    /// - Returns: nil where that cannot be told now.
+    /// Whether every copy of a chunk in the tree matches its hash; nil if one cannot be read now.
     func isSound(_ tree: Tree, _ place: Int) -> Bool? {
         for position in tree.layout.positions[place] {
             switch look(tree, position, chunk: tree.layout.chunks[place]) {
@@ -333,7 +325,7 @@ extension DiskShelf {
         return true
     }
 
-    /// Files of a channel's trees that must not be served until they are mended.
+    /// The paths of the files that must not be served until they are repaired.
     package var damagedFiles: Set<String> {
         Set(
             trees.values.flatMap { tree in
@@ -341,12 +333,11 @@ extension DiskShelf {
             })
     }
 
-    /// The whole trees that have damaged files.
     package var damagedTrees: [Digest] {
         trees.filter { !$0.value.damaged.isEmpty || !$0.value.suspects.isEmpty }.keys.sorted()
     }
 
-    /// The damaged places of a whole tree.
+    /// The indices of the damaged chunks of a complete tree.
     package func damaged(_ manifest: Digest) -> [Int] {
         trees[manifest].map { $0.damaged.sorted() } ?? []
     }
@@ -369,6 +360,5 @@ extension DiskShelf {
         return channels
     }
 
-    /// The trees that are whole, by manifest.
     package var wholeTrees: [Digest] { trees.filter(\.value.isWhole).keys.sorted() }
 }
