@@ -2,7 +2,8 @@
 
 /// One field of one record, as filters, selectors and SQL all see it.
 package struct Cell: Hashable, Sendable {
-    /// What the record holds, where the value alone does not tell. Index files store these numbers.
+    /// Classifies the JSON behind a value, for matching and warnings. Index files store the
+    /// numbers.
     package enum Shape: UInt8, Sendable {
         case plain, missing, null
         /// A value that does not fit the declared type, or an integer beyond 64 bits.

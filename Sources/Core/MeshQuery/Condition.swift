@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a field has to be.
+/// A predicate on the value of one field.
 package enum Test: Hashable, Sendable {
-    /// How two values are compared. Values of different kinds are never equal, and of no order.
+    /// A range operator. Values of different types are neither equal nor ordered.
     package enum Order: Hashable, Sendable {
         case less, atMost, more, atLeast
     }
@@ -16,7 +16,7 @@ package enum Test: Hashable, Sendable {
     case begins(String)
     /// A `LIKE` pattern, in which `*` may stand for `%`.
     case matches(String, ignoresCase: Bool)
-    /// Text in which an expression is found.
+    /// Text that contains a match of a regular expression.
     case contains(Pattern)
     /// Whether the record has the member, whatever its value.
     case exists(Bool)
@@ -42,20 +42,20 @@ package enum Test: Hashable, Sendable {
     }
 }
 
-/// What is asked of a record.
+/// A query's filter, as a boolean expression over field tests.
 package indirect enum Condition: Hashable, Sendable {
     case all([Condition])
     case any([Condition])
     case not(Condition)
-    /// Of a field of a list: that any element has it so.
+    /// If the path leads through a list, any one element may pass the test.
     case field(FieldPath, Test)
-    /// That one element of a list has all of it; paths begin at the element.
+    /// One element of the list must satisfy the whole condition, whose paths are relative to it.
     case element([String], Condition)
 
-    /// Nothing is asked.
+    /// Matches every record.
     package static let nothing = Condition.all([])
 
-    /// The fields that it speaks of, as a definition of an index names them.
+    /// The full paths of the tested fields, as an index definition lists them.
     package var paths: Set<FieldPath> { Set(uses.map(\.path)) }
 
     /// Every test, with the full path of its field.

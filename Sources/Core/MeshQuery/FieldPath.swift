@@ -1,28 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Where a field stands in a JSON value: `price`, `size.width`, or `variants[].colour` for a field
+/// The path of a field in a JSON value: `price`, `size.width`, or `variants[].colour` for a field
 /// of each element of a list.
 package struct FieldPath: Hashable, Sendable, CustomStringConvertible {
-    /// Most names of a path.
+    /// The maximum number of components in a path.
     package static let namesMax = 8
-    /// Longest name, in bytes.
     package static let nameBytesMax = 256
 
-    /// The names that lead to a list; nil where the path goes through none.
+    /// The components up to `[]`; nil if the path has no `[]`.
     package let list: [String]?
-    /// The names from there, or from the top; none for the elements themselves.
+    /// The components after `[]`, or all of them if there is none. It is empty for `tags[]`.
     package let names: [String]
 
     /// The record's key.
     package static let key = FieldPath(list: nil, names: ["_key"])
     /// The site of the record; empty for one that all sites share.
     package static let site = FieldPath(list: nil, names: ["_site"])
-    /// The value as a whole where it is no object, else its member `value`: that of a counter.
+    /// The whole value if it is not an object, and otherwise its member `value`, as in a counter.
     package static let value = FieldPath(list: nil, names: ["_value"])
     /// The time of the write, in milliseconds since 1970. Only a scan provides it.
     package static let written = FieldPath(list: nil, names: ["_written_ms"])
 
-    /// Names both parts.
     package init(list: [String]?, names: [String]) {
         self.list = list
         self.names = names
@@ -56,7 +54,7 @@ package struct FieldPath: Hashable, Sendable, CustomStringConvertible {
         return path
     }
 
-    /// Whether release 0.1.0 can parse it: all names consist of letters, digits, `_` and `-`.
+    /// Whether version 0.1.0 can parse it: all names consist of letters, digits, `_` and `-`.
     var isPlain: Bool {
         ((list ?? []) + names).allSatisfy { name in
             name.utf8.count <= 64
@@ -66,7 +64,7 @@ package struct FieldPath: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Whether every record has it, without an index that names it.
+    /// Whether the field can be queried without being listed in an index definition.
     package var isBuiltIn: Bool { self == .key || self == .site || self == .value }
 
     /// The form that `init` parses.
@@ -87,6 +85,6 @@ package struct FieldPath: Hashable, Sendable, CustomStringConvertible {
         return (head + names.map(spell)).joined(separator: ".")
     }
 
-    /// The same path, seen from the elements of its list.
+    /// The path relative to an element of its list.
     package var inElement: FieldPath { FieldPath(list: nil, names: names) }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A reason why a result may not be what its author meant.
+/// A warning that a query's result may be misleading, for example because numbers are stored as
+/// text.
 package struct FieldWarning: Hashable, Sendable {
     package enum Code: String, Sendable {
         case invalidValue = "invalid_value"
@@ -14,7 +15,7 @@ package struct FieldWarning: Hashable, Sendable {
 
     package let code: Code
     package let field: String
-    /// The number of records concerned, of all that the server holds in the namespace.
+    /// The number of affected records among all that this server stores in the namespace.
     package let count: Int?
     package let message: String
 
@@ -44,7 +45,8 @@ package struct FieldWarning: Hashable, Sendable {
     }
 }
 
-/// How many records of a namespace have each shape in each field.
+/// Counts a namespace's records by field and `Cell.Shape` (the kind of JSON in the field), and
+/// derives warnings from the counts.
 package struct FieldStatistics: Sendable {
     private let namespace: String
     private let definition: IndexDefinition

@@ -109,7 +109,7 @@ package enum FilterReader {
         }
     }
 
-    /// Reads `name,price`; a field counts once.
+    /// Parses `name,price`, and drops duplicates.
     package static func paths(
         _ text: String, atMost most: Int = Query.fieldsMax
     ) throws(QueryRefusal) -> [FieldPath] {

@@ -2,41 +2,38 @@
 
 internal import MeshCore
 
-/// By which fields the records of a namespace are found.
+/// Lists the fields by which a namespace's records can be filtered, sorted and searched.
 ///
-/// It is a record of `_indexes@all` under the namespace's name, in JSON. Layout: the article
-/// `Queries`.
+/// It is stored as JSON in `_indexes@all` under the namespace's name. See the article `Queries`.
 package struct IndexDefinition: Hashable, Sendable {
     /// The media type of the record.
     package static let contentType = "application/json"
-    /// Most fields, and most fields of text.
+    /// The maximum numbers of indexed fields and of full-text fields.
     package static let fieldsMax = 32
     package static let textsMax = 8
 
-    /// What a field's values are taken for.
+    /// The type to which a field's values are converted.
     package enum Kind: String, Sendable {
-        /// As they stand.
+        /// Values keep their JSON type.
         case any
-        /// Numbers, also where they stand as text, as they do after an import of a table.
+        /// Numeric strings, which are common after the import of a table, become numbers.
         case number
-        /// Text, also where they stand as numbers.
+        /// Numbers become text.
         case text
-        /// Booleans, also where they are written as true, false, yes, no, 1 or 0.
+        /// Accepts true, false, yes, no, 1 and 0.
         case boolean
     }
 
-    /// A field.
     package struct Field: Hashable, Sendable, CustomStringConvertible {
         package let path: FieldPath
         package let kind: Kind
 
-        /// Names both.
         package init(_ path: FieldPath, _ kind: Kind = .any) {
             self.path = path
             self.kind = kind
         }
 
-        /// Reads `price` or `price:number`; nil where it is no field.
+        /// Parses `price` or `price:number`. Returns nil if the field is invalid or built in.
         package init?(_ text: String) {
             guard let parts = text.splitOutsideQuotes(at: ":"), parts.count <= 2,
                 let path = FieldPath(parts[0]), !path.isBuiltIn
@@ -46,28 +43,25 @@ package struct IndexDefinition: Hashable, Sendable {
             self.init(path, kind)
         }
 
-        /// As people write it.
         package var description: String { kind == .any ? "\(path)" : "\(path):\(kind)" }
     }
 
-    /// How text is cut into what is looked for.
+    /// How text is split into tokens for full-text search.
     package enum Parts: String, Sendable {
-        /// Words, found by their beginnings: for languages that put spaces between them.
+        /// Words, matched by prefix. This suits languages that put spaces between words.
         case words
-        /// Any three letters in a row.
+        /// Every sequence of three characters.
         case trigrams
     }
 
-    /// The fields, each once.
     package let fields: [Field]
-    /// The fields whose text is searched.
+    /// The fields that full-text search covers.
     package let texts: [FieldPath]
-    /// How it is cut.
     package let parts: Parts
     /// The BCP 47 tag of the collation; nil for the order that most languages share.
     package let locale: String?
 
-    /// Names all; the caller has checked the counts.
+    /// The caller must check the limits, and that no field is listed twice.
     package init(
         fields: [Field], texts: [FieldPath] = [], parts: Parts = .words, locale: String? = nil
     ) {
@@ -77,7 +71,7 @@ package struct IndexDefinition: Hashable, Sendable {
         self.locale = locale
     }
 
-    /// The body of a record.
+    /// The JSON that is stored.
     package var encoded: [UInt8] {
         func list(_ all: [some CustomStringConvertible]) -> String {
             "[\(all.map(\.description.quoted).joined(separator: ","))]"
@@ -88,19 +82,17 @@ package struct IndexDefinition: Hashable, Sendable {
         return Array(text.utf8)
     }
 
-    /// The part that release 0.1.0 can parse. It ignores a definition with anything else.
+    /// The subset that version 0.1.0 can parse. That version ignores a definition with any more.
     package var baseline: IndexDefinition {
         IndexDefinition(
             fields: fields.filter(\.path.isPlain).map { $0.kind == .boolean ? Field($0.path) : $0 },
             texts: texts.filter(\.isPlain), parts: parts)
     }
 
-    /// Why a definition is refused.
     package struct Refusal: Error, Equatable, CustomStringConvertible {
         package let description: String
     }
 
-    /// Reads the body of a record.
     package init(decoding bytes: [UInt8]) throws(Refusal) {
         do {
             try StrictJSON.check(bytes)
@@ -169,7 +161,7 @@ package struct IndexDefinition: Hashable, Sendable {
         return all
     }
 
-    /// The kind of a field; nil where it is not named.
+    /// The type of a field; nil if it is not indexed.
     package func kind(of path: FieldPath) -> Kind? {
         switch path {
         case .key, .site: .text
@@ -180,7 +172,6 @@ package struct IndexDefinition: Hashable, Sendable {
 }
 
 extension Array where Element: Hashable {
-    /// The first element that stood before.
     fileprivate var firstTwice: Element? {
         var seen: Set<Element> = []
         return first { !seen.insert($0).inserted }

@@ -2,24 +2,24 @@
 
 internal import MeshCore
 
-/// A statement in SQL that an operator has written for others, who may run it and write no other.
+/// A stored SQL statement. An operator defines it for clients that may not submit their own SQL.
 ///
-/// It is a record of `_statements@all` under its name, in JSON. Layout: the article `Queries`.
+/// It is stored as JSON in `_statements@all` under its name. See the article `Queries`.
 package struct NamedStatement: Hashable, Sendable {
     /// The media type of the record.
     package static let contentType = "application/json"
     private static let parametersMax = 32
     private static let bytesMax = 16 << 10
 
-    /// One `SELECT`.
+    /// A single `SELECT` statement.
     package let sql: String
-    /// What fills the places marked `?`, in their order.
+    /// The parameters for the `?` placeholders, in order.
     package let parameters: [Parameter]
 
-    /// A name that a call gives a value.
     package struct Parameter: Hashable, Sendable, CustomStringConvertible {
         let name: String
-        /// Whether a value of digits alone is text too: `key:text`.
+        /// Whether the argument is bound as text even if it looks like a number; written
+        /// `key:text`.
         let isText: Bool
 
         init?(_ text: String) {
@@ -31,7 +31,6 @@ package struct NamedStatement: Hashable, Sendable {
         package var description: String { isText ? name + ":text" : name }
     }
 
-    /// Reads the body of a record.
     package init(decoding bytes: [UInt8]) throws(QueryRefusal) {
         do {
             (sql, parameters) = try Self.read(bytes)
@@ -68,7 +67,7 @@ package struct NamedStatement: Hashable, Sendable {
         return (sql, parameters)
     }
 
-    /// The values of a call, in the order of the places that they fill.
+    /// Converts a call's named arguments to values in placeholder order.
     package func arguments(
         from given: [(name: String, value: String)]
     ) throws(QueryRefusal) -> [Scalar] {

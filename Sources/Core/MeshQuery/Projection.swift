@@ -2,7 +2,7 @@
 
 internal import MeshCore
 
-/// Takes the selected fields out of a JSON value.
+/// Extracts a query's selected fields from a JSON value.
 package enum Projection {
     /// An object with the fields that exist, each under its path. A path with `[]` gives a list.
     ///

@@ -1,32 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A question to the records of a namespace.
+/// A query over the JSON records of one namespace: a filter, a text search, a join and a page.
+///
+/// `QueryReader` parses it from JSON and `QueryParameters` from a URL; `MeshIndex` executes it.
+/// Unless it permits a scan, every field that it filters, sorts or counts by must be indexed.
 package struct Query: Hashable, Sendable {
-    /// Most records of one answer.
+    /// The maximum number of records in one page.
     package static let limitMax = 1000
     /// The most rows that a page token skips.
     package static let offsetMax = 100_000
-    /// Most fields that are wanted of a value.
+    /// The maximum number of selected fields.
     package static let fieldsMax = 64
-    /// Most fields that are counted, and most values of each that are told.
+    /// The maximum number of facets, and of values returned for each.
     package static let facetsMax = 8
     package static let facetValuesMax = 100
-    /// Most fields by which an answer is sorted.
+    /// The maximum number of sort fields.
     package static let ordersMax = 4
 
-    /// Which sites' records: those that all share, and of others those of one site or of all that
-    /// are here.
+    /// The sites whose records are searched. Records that all sites share are always included.
     package enum Sites: Hashable, Sendable {
         case one(String)
         case all
     }
 
-    /// By what an answer is sorted.
+    /// A sort field and its direction.
     package struct Order: Hashable, Sendable {
         package let path: FieldPath
         package let descends: Bool
 
-        /// Names both.
         package init(_ path: FieldPath, descends: Bool = false) {
             self.path = path
             self.descends = descends
@@ -41,7 +42,7 @@ package struct Query: Hashable, Sendable {
         package let path: FieldPath
         package let tail: String
 
-        /// Reads it; nil where it does not name one field in braces.
+        /// Returns nil unless the text has exactly one field path in braces.
         package init?(_ text: String) {
             let parts = text.split(separator: "{", omittingEmptySubsequences: false)
             guard parts.count == 2 else { return nil }
@@ -51,14 +52,13 @@ package struct Query: Hashable, Sendable {
         }
     }
 
-    /// Records of another namespace that belong to those that are found.
+    /// An inner join with the records of another namespace, by their key.
     package struct Join: Hashable, Sendable {
         package let namespace: String
         package let key: KeyTemplate
-        /// What the other record has to be; a record without one is not found.
+        /// The filter on the joined record. Records without a matching one are left out.
         package let condition: Condition
 
-        /// Names all.
         package init(namespace: String, key: KeyTemplate, condition: Condition) {
             (self.namespace, self.key, self.condition) = (namespace, key, condition)
         }
@@ -83,24 +83,24 @@ package struct Query: Hashable, Sendable {
 
     package let namespace: String
     package var condition = Condition.nothing
-    /// What the text is to hold, as it was typed.
+    /// The full-text search, as the user typed it.
     package var text: String?
     package var join: Join?
     package var orders: [Order] = []
-    /// The fields that are wanted; none for the whole value.
+    /// The fields to return; empty for the whole value.
     package var fields: [FieldPath] = []
     /// Whether the result includes values, and not only keys and entity tags.
     package var hasValues: Bool = true
     package var limit = 20
     package var page = PageToken()
-    /// The fields of which it is counted how many records have each value.
+    /// The fields for which the result counts the matches by value.
     package var facets: [FieldPath] = []
-    /// Whether all that is found is counted.
+    /// Whether the result includes the total number of matches.
     package var wantsTotal = false
     package var sites: Sites
     package var scan: Scan?
 
-    /// Asks for all.
+    /// Creates a query without a filter.
     package init(_ namespace: String, at sites: Sites) {
         self.namespace = namespace
         self.sites = sites
@@ -136,9 +136,10 @@ package struct Query: Hashable, Sendable {
         package var fields: [FieldPath] { uses.map(\.path).distinct }
     }
 
-    /// Whether an index gives the result of a scan with less work.
+    /// Whether an index gives the same result as a scan, with less work.
     ///
-    /// It searches only some fields, and the records are already stored in key order.
+    /// That is not so for a text search, because an index searches only some fields, nor for a
+    /// listing by key, because records are already stored in key order.
     package func benefits(from definition: IndexDefinition) -> Bool {
         let isListing: Bool = uses.allSatisfy { use in
             if case .begins? = use.test { return use.path == .key }
@@ -150,7 +151,7 @@ package struct Query: Hashable, Sendable {
 
     /// Throws `Missing` unless the indexes cover the query.
     ///
-    /// - Parameter definition: gives that of a namespace; nil where there is none.
+    /// - Parameter definition: returns the index definition of a namespace, if it has one.
     package func check(_ definition: (String) throws -> IndexDefinition?) throws {
         let own = try definition(namespace)
         if let missing = Missing(namespace, uses: uses, wantsText: text != nil, in: own) {
@@ -172,10 +173,9 @@ extension Array where Element: Hashable {
     }
 }
 
-/// Why a question is refused.
+/// An invalid or too expensive query or schema, with a message for its author.
 package struct QueryRefusal: Error, Equatable, CustomStringConvertible {
     package let description: String
 
-    /// Says why.
     package init(_ description: String) { self.description = description }
 }

@@ -2,20 +2,18 @@
 
 package import MeshCore
 
-/// Reads a question as JSON: a selector with the operators of CouchDB's Mango, and what belongs to
-/// it. Layout: the article `Queries`.
+/// Parses a JSON query, whose selector uses the operators of CouchDB's Mango language. The article
+/// `Queries` specifies the format.
 package struct QueryReader {
     private var json: StrictJSON
 
-    /// Deepest nesting of conditions.
+    /// The maximum nesting depth of conditions.
     private static let depthMax = 16
-    /// Most conditions of a selector, and most values of `$in`.
+    /// The maximum number of conditions on one level of a selector, and of values in `$in`.
     private static let partsMax = 64
     private static let valuesMax = 200
 
-    /// Reads a whole question.
-    ///
-    /// - Parameter site: that of the server, whose records are meant where none is named.
+    /// - Parameter site: the site to search if the query names none.
     package static func query(
         _ bytes: [UInt8], of namespace: String, at site: String
     ) throws -> Query {
@@ -52,7 +50,7 @@ package struct QueryReader {
         return query
     }
 
-    /// Reads the site of a question: `*` stands for all that are here.
+    /// Parses a site name, or `*` for all sites whose records this server stores.
     package static func sites(_ text: String) throws(QueryRefusal) -> Query.Sites {
         if text == "*" { return .all }
         guard Name.isValid(text) else { throw QueryRefusal("'\(text)' is not a valid site name") }
@@ -74,14 +72,13 @@ package struct QueryReader {
         return all
     }
 
-    /// Some fields, each once.
     private mutating func paths(atMost most: Int) throws -> [FieldPath] {
         try list(atMost: most) { try $0.path() }.distinct
     }
 
     private mutating func path() throws -> FieldPath { try .parse(try json.text()) }
 
-    /// `"price"`, or `{"price":"desc"}`.
+    /// Parses `"price"` or `{"price":"desc"}`.
     private mutating func order() throws -> Query.Order {
         guard json.kind == .object else { return try Self.order(try path(), nil) }
         var members = try json.beginObject()
@@ -95,7 +92,6 @@ package struct QueryReader {
         return order
     }
 
-    /// Reads by what an answer is sorted.
     package static func order(
         _ path: FieldPath, _ direction: String?
     ) throws(QueryRefusal) -> Query.Order {
@@ -145,8 +141,7 @@ package struct QueryReader {
 
     private mutating func selector() throws -> Condition { try object([], depth: 0) }
 
-    /// Conditions that all have to hold: fields with what they are to be, and operators that join
-    /// conditions.
+    /// Parses a selector object as the conjunction of its field conditions and logical operators.
     private mutating func object(_ above: [String], depth: Int) throws -> Condition {
         guard depth < Self.depthMax else { throw QueryRefusal("the selector is nested too deeply") }
         var (parts, members) = ([Condition](), try json.beginObject())
@@ -206,7 +201,7 @@ package struct QueryReader {
                 parts.append(.element(path.names, inner))
             case _ where name.hasPrefix("$"): throw QueryRefusal("unknown operator '\(name)'")
             default:
-                // An object without operators describes what is below.
+                // A member that is not an operator names a nested field.
                 let below = "\(path).\(name)"
                 parts.append(try field(try .parse(below), depth: depth + 1))
             }
@@ -218,7 +213,7 @@ package struct QueryReader {
         return parts.count == 1 ? parts[0] : .all(parts)
     }
 
-    /// Whether what comes speaks of bare elements: `{"$eq":"blue"}`.
+    /// Whether the next object tests list elements directly, as `{"$eq":"blue"}` does.
     private func isOfElements() throws -> Bool {
         var ahead = json
         var members = try ahead.beginObject()
@@ -227,7 +222,6 @@ package struct QueryReader {
             ?? false
     }
 
-    /// Reads a list of values.
     package static func scalars(_ json: inout StrictJSON) throws -> [Scalar] {
         var reader = QueryReader(json: json)
         defer { json = reader.json }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// These work on bytes and scalars: to `Character`, a quote followed by an accent is no quote.
+// These helpers work on bytes and scalars, because `Character` would merge a quotation mark with a
+// combining accent that follows it.
 extension String {
     /// The text as a JSON string.
     var quoted: String {

@@ -4,14 +4,14 @@ import MeshCore
 import MeshQuery
 import Testing
 
-@Suite struct `A question` {
+@Suite struct `A query` {
     private func read(_ json: String) throws -> Query {
         try QueryReader.query(Array(json.utf8), of: "products", at: "s1")
     }
 
     private func path(_ text: String) throws -> FieldPath { try #require(FieldPath(text)) }
 
-    @Test func `says the same in a body and in a URL`() throws {
+    @Test func `parses to the same condition from JSON and from a URL`() throws {
         let body = try read(
             #"{"selector":{"price":{"$lt":4000},"kind":{"$in":["jeans","shirt"]}}}"#)
         let number: (FieldPath) -> IndexDefinition.Kind? = { _ in .number }
@@ -30,7 +30,7 @@ import Testing
                 == [.init(path("price"), descends: true), .init(path("name"))])
     }
 
-    @Test func `asks all of one element of a list`() throws {
+    @Test func `applies all conditions of $elemMatch to the same element`() throws {
         let query = try read(
             #"{"selector":{"variants":{"$elemMatch":{"colour":"blue","size":"M"}}}}"#)
         #expect(
@@ -54,11 +54,11 @@ import Testing
         (#"{"page":"x"}"#, "not a valid page token"),
         (#"{"selector":{"a":[1]}}"#, "compared only with"),
         (#"{"join":{"namespace":"stock","key":"sku"}}"#, "not a key template such as {sku}"),
-    ]) func `that makes no sense is refused with a word on it`(json: String, reason: String) {
+    ]) func `that is invalid is rejected with a reason`(json: String, reason: String) {
         #expect { try read(json) } throws: { "\($0)".contains(reason) }
     }
 
-    @Test func `nested without end is refused`() {
+    @Test func `that is nested too deeply is rejected`() {
         let deep =
             String(repeating: "{\"$not\":", count: 20) + "{}" + String(repeating: "}", count: 20)
         #expect { try read("{\"selector\":\(deep)}") } throws: { "\($0)".contains("too deep") }
@@ -77,8 +77,8 @@ import Testing
     }
 }
 
-@Suite struct `What an index keeps` {
-    @Test func `is taken out of a value in one pass`() throws {
+@Suite struct `Field extraction` {
+    @Test func `returns the indexed fields, list elements and text of a value`() throws {
         let definition = try IndexDefinition(
             decoding: Array(
                 #"{"fields":["price:number","size.width","v[].c","v[].n:text","tags[]"],"text":["name"]}"#
@@ -102,13 +102,13 @@ import Testing
         #"{"fields":["a","a:text"]}"#, #"{"fields":["_key"]}"#, #"{"fields":["a[].b[].c"]}"#,
         #"{"field":[]}"#, #"{"fields":["a:date"]}"#, #"{"text":["a[]"]}"#, #"{"parts":"letters"}"#,
         "[]",
-    ]) func `is refused where it cannot be read`(json: String) {
+    ]) func `rejects an invalid index definition`(json: String) {
         #expect(throws: IndexDefinition.Refusal.self) {
             try IndexDefinition(decoding: Array(json.utf8))
         }
     }
 
-    @Test func `leaves an answer short`() throws {
+    @Test func `projects a value onto the selected fields`() throws {
         let value = Array(#"{"name":"x","size":{"width":7,"depth":8},"list":[1]}"#.utf8)
         let paths = try ["size.width", "name", "none"].map { try #require(FieldPath($0)) }
         let short = try #require(Projection.object(of: value, with: paths))

@@ -3,7 +3,7 @@
 import MeshQuery
 import Testing
 
-@Suite struct `An expression` {
+@Suite struct `A regular expression` {
     @Test(arguments: [
         ("blue", "dark blue", true), ("^blue", "dark blue", false), ("^b.*e$", "blue", true),
         ("^b.*e$", "blues", false), ("[A-Z]{2,3}-\\d+$", "no AB-17", true),
@@ -14,10 +14,10 @@ import Testing
         ("^[!-\\/]$", "#", true), ("^[!-\\/]$", "0", false), ("^[!-\\/]$", "\\", false),
         ("^(ab|c)+$", "abcab", true), ("^\\p{Letter}\\u00e9$", "łé", true), ("a$", "a\n", false),
         ("^\\ud83d\\ude00$", "😀", true), ("\\B", "aéa", false), ("^[\\w-.]+$", "a-b.c", true),
-        // Not ECMA-262, but release 2662e05 accepted them.
+        // These are not valid ECMA-262, but version 0.1.0 accepted them.
         ("^[][]$", "[", true), ("^[\\.-+]$", "-", true), ("^a{2", "aa", true),
         ("\\ \\é", " é", true),
-    ]) func `is found as others find it`(expression: String, text: String, isThere: Bool) throws {
+    ]) func `matches as in ECMA-262`(expression: String, text: String, isThere: Bool) throws {
         #expect(try Pattern(expression).isFound(in: text) == isThere)
     }
 
@@ -25,11 +25,11 @@ import Testing
         "(a", "a)", "*a", "a{", "a{3,2}", "[a", "[z-a]", "a\\", "(a)\\1", "a{99999}", "(?=a)",
         "(?<=a)b", "(a{100}){100}", "\\p{Nothing}", "\\u{110000}", "\\pL", "\\p{L}{1000}",
     ])
-    func `that goes back, or makes no sense, is refused`(expression: String) {
+    func `that is malformed, too large or needs backtracking is rejected`(expression: String) {
         #expect(throws: QueryRefusal.self) { try Pattern(expression) }
     }
 
-    @Test func `that others take for ever with takes a few steps for each character`() throws {
+    @Test func `does not suffer from catastrophic backtracking`() throws {
         let long = String(repeating: "a", count: 20_000)
         #expect(try !Pattern("^a*a*a*a*a*a*a*a*b$").isFound(in: long))
     }
@@ -66,7 +66,9 @@ import Testing
             ),
             ("[]", "the value is an array, not object"), ("7", "the value is number, not object"),
         ] as [(String, String?)])
-    func `refuses what is otherwise, and says where`(value: String, reason: String?) throws {
+    func `rejects an invalid value and names the failing field`(value: String, reason: String?)
+        throws
+    {
         let schema = try ValueSchema(decoding: Array(menu.utf8))
         do throws(ValueSchema.Violation) {
             try schema.check(Array(value.utf8))
@@ -75,7 +77,7 @@ import Testing
     }
 
     @Test(arguments: [#""$schema":"https://shop.example/dialect""#, #""$id":7"#])
-    func `stays in force if an earlier release stored it`(identifier: String) throws {
+    func `stays in force if an earlier version stored it`(identifier: String) throws {
         let document = Array(#"{\#(identifier),"type":"integer"}"#.utf8)
         #expect(throws: QueryRefusal.self) { try ValueSchema(decoding: document) }
         let schema = try ValueSchema(stored: document)
@@ -83,7 +85,7 @@ import Testing
         #expect(throws: ValueSchema.Violation.self) { try schema.check(Array("1.5".utf8)) }
     }
 
-    @Test func `has bounds of both kinds, each for itself`() throws {
+    @Test func `applies inclusive and exclusive bounds independently`() throws {
         let schema = try ValueSchema(decoding: Array(#"{"minimum":5,"exclusiveMinimum":3}"#.utf8))
         try schema.check(Array("5".utf8))
         #expect(throws: ValueSchema.Violation.self) { try schema.check(Array("4".utf8)) }
@@ -94,7 +96,7 @@ import Testing
         (#"{"properties":{"a":{"pattern":"(a"}}}"#, "at /properties/a: '(a': missing ')'"),
         ("[]", "must be an object or a boolean"), (#"{"minItems":-1}"#, "non-negative"),
         (#"{"multipleOf":0}"#, "positive"),
-    ]) func `that asks what is not checked is refused`(text: String, reason: String) {
+    ]) func `that is invalid is rejected with a reason`(text: String, reason: String) {
         #expect { try ValueSchema(decoding: Array(text.utf8)) } throws: {
             "\($0)".contains(reason)
         }

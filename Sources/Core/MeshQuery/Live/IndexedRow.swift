@@ -5,7 +5,7 @@ package struct IndexedRow: Sendable {
     package struct Field: Sendable {
         package let kind: IndexDefinition.Kind
         package let cell: Cell
-        /// The values of a list that stands in the place of a single value.
+        /// The elements, if the record has a list where the index expects a single value.
         package var members: [Cell] = []
 
         package init(_ cell: Cell, kind: IndexDefinition.Kind) {
@@ -31,7 +31,7 @@ package struct IndexedRow: Sendable {
         fields[.site] = Field(Cell(.text(site), .plain), kind: .text)
     }
 
-    /// The size of its largest field, list or searched text, counted in short values.
+    /// The cost of one comparison: the size of the largest field, list or text, in 64-byte units.
     fileprivate var weight: Int {
         func size(_ cell: Cell) -> Int {
             guard case .text(let text) = cell.value else { return 1 }
@@ -78,7 +78,7 @@ package struct IndexChange: Sendable {
     let changedCounts: Set<ShapeCount>
     /// Relevance depends on the text of all records, not only on that of the matches.
     let changesRanks: Bool
-    /// The most work that one comparison with these rows takes, counted in short values.
+    /// An upper bound on the cost of one comparison with these rows, as in `IndexedRow.weight`.
     package let weight: Int
 
     package init(key: String, site: String, before: [IndexedRow], after: [IndexedRow]) {

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Finds the entries whose prefix a key has, with one lookup for each length of prefix in use.
+/// Maps byte prefixes to ids. Finding all prefixes of a key takes one lookup per distinct length.
 package struct PrefixTable: Sendable {
-    /// Callers cut prefixes to this length, which bounds the hashing and only adds candidates.
+    /// Callers truncate prefixes to this length, which bounds hashing and only adds false
+    /// positives.
     package static let bytesMax: Int = 64
 
     private var byLength: [Int: [ArraySlice<UInt8>: Set<Int>]] = [:]

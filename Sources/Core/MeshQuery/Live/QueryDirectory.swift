@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Finds the queries that a write in one namespace may affect, without visiting the others.
+/// An inverted index of live queries, which finds those that a write in one namespace may affect.
 ///
-/// A query is filed under values or prefixes of which each of its matches has at least one. Of
-/// several such sets it takes the least crowded. A query without any is visited for every write.
+/// A query is registered under a set of terms (values or prefixes) such that every matching row has
+/// at least one. If several sets qualify, the one shared with the fewest queries is used. A query
+/// without such a set is a candidate for every write.
 package struct QueryDirectory: Sendable {
     private enum Heading: Hashable {
         case value(FieldPath, Scalar)
@@ -19,7 +20,7 @@ package struct QueryDirectory: Sendable {
 
     private static let termsMax: Int = 256
     private static let everyRow = Term(heading: .text(.key))
-    /// An operand is filed as each type, so the directory is valid under any index definition.
+    /// An operand is registered as each type, so the directory is valid under any index definition.
     private static let kinds: [IndexDefinition.Kind] = [.any, .number, .text, .boolean]
 
     private let namespace: String

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Decides whether a write can change the result of a query. In doubt, it can.
+/// Decides whether a write can change the result of a live query. It may give false positives.
 package struct QueryFootprint: Sendable {
     /// What the current result shows, which rules out further writes.
     package struct Page: Sendable {
@@ -13,7 +13,7 @@ package struct QueryFootprint: Sendable {
         }
     }
 
-    /// Looking for more of a word would cost more than it saves.
+    /// Search words are truncated to this length, because matching more costs more than it saves.
     private static let wordBytesMax: Int = 32
     /// Matching delays every reader of the index, so beyond this much work the query runs instead.
     private static let workMax: Int = 10_000

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Predicts how an index filters and sorts a row. Where it cannot be sure, it says so.
+/// Evaluates a filter or a sort order on one row in memory, to predict what the SQL index would do.
+///
+/// It uses three-valued logic, and returns `maybe` where it cannot reproduce SQLite exactly.
 package struct RowMatcher {
     /// In this order, `min` is the conjunction and `max` the disjunction.
     enum Verdict: Comparable {

@@ -2,14 +2,12 @@
 
 /// An ECMA-262 regular expression, matched by RE2 in time linear in the length of the text.
 package struct Pattern: Hashable, Sendable {
-    /// Longest expression, in bytes.
     package static let byteCountMax = 256
 
     /// The expression as it was written.
     package let text: String
     private let program: RE2Program
 
-    /// Compiles an expression.
     package init(_ text: String) throws(QueryRefusal) {
         guard text.utf8.count <= Self.byteCountMax else {
             throw QueryRefusal("a regular expression can have at most \(Self.byteCountMax) bytes")
@@ -35,6 +33,5 @@ package struct Pattern: Hashable, Sendable {
         one.text.utf8.elementsEqual(other.text.utf8)
     }
 
-    /// Hashes the expression's text.
     package func hash(into hasher: inout Hasher) { hasher.combine(text) }
 }

@@ -8,7 +8,7 @@ struct PatternTranslator {
     private static let repeatMax = 1000
 
     private var rest: Substring.UnicodeScalarView
-    /// Whether to accept what release 2662e05 did although ECMA-262 does not: `]` first in a
+    /// Whether to accept syntax that version 0.1.0 allowed but ECMA-262 does not: `]` first in a
     /// class, `-` as a literal after an escape, and a repeat count without its `}`.
     private let isLenient: Bool
 

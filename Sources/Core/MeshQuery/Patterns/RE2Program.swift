@@ -7,7 +7,7 @@ final class RE2Program: Sendable {
     /// Which ends of a range a match must touch.
     enum Anchor { case none, start, both }
 
-    /// Limits to try in turn. RE2 fills what the program leaves with caches, so smaller is better.
+    /// The limits to try, smallest first, because RE2 fills any spare memory with caches.
     private static let memoryLimits = [128 << 10, 512 << 10, 2 << 20]
 
     /// The most bytes that the program and its caches use.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The keywords that judge a value without applying a subschema to it.
+// The JSON Schema keywords that validate a value without applying a subschema to it.
 
 extension SchemaNode.General {
     func mismatch(

@@ -14,7 +14,6 @@ package struct SchemaBudget: Sendable {
 
     private var steps = Self.stepsMax
 
-    /// A full budget.
     package init() {}
 
     mutating func spend(_ count: Int = 1) throws(Exhausted) {

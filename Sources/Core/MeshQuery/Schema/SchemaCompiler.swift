@@ -15,7 +15,7 @@ struct SchemaCompiler {
     private var patterns: [SchemaValue.Text: SchemaPattern] = [:]
     private var patternMemory = 0
 
-    /// - Parameter ignoresIdentifiers: whether to skip `$schema` and `$id`, as 2662e05 did.
+    /// - Parameter ignoresIdentifiers: whether to skip `$schema` and `$id`, as version 0.1.0 did.
     static func compile(
         _ document: SchemaValue, ignoresIdentifiers: Bool
     ) throws(QueryRefusal) -> SchemaGraph {

@@ -39,7 +39,7 @@ struct SchemaLinker {
     private static let pointerBytesMax = 2048
     private static let identifierBytesMax = 1024
 
-    /// By subschema.
+    /// Indexed by subschema id.
     private(set) var locations: [Location] = []
     private var byPointer: [[UInt8]: ID] = [:]
     private var resources: [SchemaURI: ID] = [.document: 0]

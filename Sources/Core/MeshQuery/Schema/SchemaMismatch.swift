@@ -37,7 +37,7 @@ struct SchemaMismatch {
         return outer
     }
 
-    /// Of the mismatches of two alternatives, the one that the writer more likely needs to see.
+    /// Given the mismatches of two alternatives, returns the one that is more useful to report.
     func closer(_ other: SchemaMismatch) -> SchemaMismatch {
         if path.isEmpty, other.path.isEmpty, case .type(let found, let allowed) = reason,
             case .type(_, let more) = other.reason

@@ -19,7 +19,7 @@ package struct ValueSchema: Sendable {
 
     private let graph: SchemaGraph
 
-    /// Whether a media type is JSON's, or one that is written in it (RFC 6839, §3.1).
+    /// Whether a media type is JSON or has the suffix `+json` (RFC 6839, §3.1).
     package static func isJSON(_ type: String) -> Bool {
         if type == "application/json" { return true }
         let name = type.prefix { $0 != ";" && $0 != " " }.lowercased()
@@ -31,8 +31,8 @@ package struct ValueSchema: Sendable {
         graph = try SchemaCompiler.compile(Self.document(bytes), ignoresIdentifiers: false)
     }
 
-    /// Compiles a stored schema. Release 2662e05 stored any `$schema` and `$id` without reading
-    /// them, and such schemas must stay in force.
+    /// Compiles a stored schema. Version 0.1.0 stored any `$schema` and `$id` without reading them,
+    /// and such schemas must stay in force.
     package init(stored bytes: [UInt8]) throws(QueryRefusal) {
         let document = try Self.document(bytes)
         do { graph = try SchemaCompiler.compile(document, ignoresIdentifiers: false) } catch {

@@ -2,19 +2,19 @@
 
 internal import MeshCore
 
-/// What an index keeps of a record.
+/// The indexed values of one record.
 package struct Extract: Sendable {
-    /// One cell for each of `Extraction.fields`.
+    /// One cell for each of `FieldExtractor.fields`.
     package var fields: [Cell]
     /// The values of fields that hold a list although their path has no `[]`.
     package var members: [(field: Int, cell: Cell)] = []
-    /// For each of `Extraction.lists` its elements, each with one cell per field.
+    /// For each of `FieldExtractor.lists` its elements, each with one cell per field.
     package var elements: [[[Cell]]]
     /// The text of each field that is searched.
     package var texts: [String]
 }
 
-/// Takes the indexed fields out of a record, in one pass over its bytes.
+/// Extracts the indexed fields from a JSON record, in one pass over its bytes.
 package struct Extraction: Sendable {
     /// A list, and the indexed fields of its elements.
     package struct List: Hashable, Sendable {
@@ -73,7 +73,7 @@ package struct Extraction: Sendable {
         }
     }
 
-    /// Every field of a value that is not JSON is missing.
+    /// If the bytes are not valid JSON, all fields are reported as missing.
     package func extract(_ bytes: [UInt8]) -> Extract {
         let empty = Extract(
             fields: Array(repeating: Cell(.null, .missing), count: fields.count),
