@@ -56,7 +56,7 @@ struct ChangeCapture {
         return try found.map { try completing($0.row, id: .int($0.id), in: db) }
     }
 
-    /// Adds what the other tables hold of a row.
+    /// Adds a row's list elements and searchable text from the other tables.
     private func completing(_ row: IndexedRow, id: SQLValue, in db: Database) throws -> IndexedRow {
         var row: IndexedRow = row
         let fields: [IndexDefinition.Field] = tables.extraction.fields

@@ -16,8 +16,8 @@ struct Bindings {
 
 /// Translates conditions on one namespace into SQL.
 ///
-/// The statistics leave out the terms for kinds of values that a field does not hold, so that
-/// uniform data gets a plain index range.
+/// It omits the terms for kinds of values that, by the statistics, a field never holds. Uniform
+/// data therefore gets a plain index range.
 struct ConditionSQL {
     let tables: IndexTables
     let statistics: FieldStatistics

@@ -3,15 +3,17 @@
 package import MeshQuery
 package import MeshStore
 
-/// Finds records by their fields.
+/// Runs queries on the fields of JSON records, using a secondary index in its own SQLite database.
 ///
-/// A result includes every write that this server acknowledged before the query. A namespace is
-/// indexed when it is first queried.
+/// `IndexFollower` derives the index from the store's change feed, so it can always be rebuilt. A
+/// namespace is indexed when it is first queried. Each query first catches up with the feed, so its
+/// result includes every write that this server has acknowledged. The index yields only keys; the
+/// values come from the store, which verifies them.
 package final class FieldIndex: Sendable {
     let store: Store
     package let follower: IndexFollower
     package let turns = InsightTurns()
-    /// Scans take their turns here, so that they occupy one core and none of the store's readers.
+    /// All scans share this thread, so that they occupy one core and none of the store's readers.
     let scanThread: Readers = Readers(count: 1)
     let scans = PausedScans()
 

@@ -14,17 +14,18 @@ internal import Synchronization
 /// The index is still being built.
 package struct IndexIncomplete: Error, Sendable {
     package let namespace: String
-    /// How many records are in it already.
+    /// The number of records indexed so far.
     package let count: Int
 }
 
-/// Follows the change feed into the index database.
+/// Keeps the query index up to date by applying the store's change feed to it.
 ///
-/// No write waits for it, and a failure here harms no record: a lost or corrupt file is rebuilt.
+/// A new namespace is backfilled in batches. Writes to the store never wait for the index, and a
+/// failure here harms no record: a lost or corrupt file is rebuilt.
 package final class IndexFollower: Sendable {
-    /// Records that are read, and written, at a time.
+    /// The number of records per transaction.
     private static let pageCount = 500
-    /// The calls of `maintain` for which the saved position may lag.
+    /// The saved position may lag for this many calls of `maintain`.
     private static let unsavedStepsMax = 600
 
     struct NamespaceIndex {
@@ -38,24 +39,25 @@ package final class IndexFollower: Sendable {
         var database: DatabasePool?
         var indexes: [String: NamespaceIndex] = [:]
         var position = FeedPosition.beginning
-        /// Of which the position is; in another, records may show of which no feed has told.
+        /// The feed epoch of `position`. A new epoch may expose records that the feed never
+        /// reported.
         var epoch: [UInt8] = []
         /// The file's position lags while only other namespaces change.
         var savedPosition = FeedPosition.beginning
         var stepsSinceSave = 0
-        /// A namespace that is not yet in `indexes` depends on the feed.
+        /// Whether a namespace is being added to `indexes`, so that no change may be skipped.
         var isAdding = false
         /// Signalled and replaced when an index becomes complete or is dropped.
         var progress = DispatchSemaphore(value: 0)
     }
 
     let store: any IndexSource
-    /// Where it lies; nil keeps it in memory, where records are not to lie in the clear.
+    /// The database file. With encryption at rest it is nil, and the index is kept in memory.
     let path: String?
     /// Whether the feed has forgotten removals after a position. A standby's feed throws instead.
     private let hasMissedPurge: @Sendable (FeedPosition) -> Bool
     private let observer: (any IndexObserver)?
-    /// Does all that changes the index, one thing after the other.
+    /// Serialises all changes to the index.
     private let work = DispatchQueue(label: "mesh.index")
     private let state = Mutex(State())
     private let vacuum = Mutex(IndexVacuum())
@@ -91,7 +93,7 @@ package final class IndexFollower: Sendable {
         return isCurrent
     }
 
-    /// The complete tables of a namespace. It waits up to `patience` while they are built.
+    /// Returns the complete tables of a namespace, waiting up to `timeout` while they are built.
     func index(
         _ namespace: String, _ patience: Duration = .seconds(1)
     ) throws -> (NamespaceIndex, DatabasePool) {
@@ -113,7 +115,7 @@ package final class IndexFollower: Sendable {
         }
     }
 
-    /// Takes in what has changed since the last time.
+    /// Applies the changes since the last call.
     func catchUp() throws {
         let (position, epoch, isUsed) = state.withLock {
             ($0.position, $0.epoch, !$0.indexes.isEmpty)
@@ -137,7 +139,7 @@ package final class IndexFollower: Sendable {
         }
     }
 
-    /// Opens the database, and makes the tables of a namespace where they are not there.
+    /// Opens the database, and creates or replaces a namespace's tables unless they are current.
     private func begin(_ namespace: String, _ definition: IndexDefinition, audience: String) throws
     {
         let database = try open()
@@ -173,7 +175,7 @@ package final class IndexFollower: Sendable {
         work.async { self.fill(namespace, tables, scopes: scopes[...], after: nil) }
     }
 
-    /// Takes in a page of what is there, and goes on with the next: others get their turn between.
+    /// Indexes one batch of existing records and queues the next, so other work can run in between.
     private func fill(
         _ namespace: String, _ tables: IndexTables, scopes: ArraySlice<Scope>, after: RecordKey?
     ) {
@@ -184,7 +186,7 @@ package final class IndexFollower: Sendable {
                 try database.change { db in
                     try db.run(
                         "UPDATE namespace SET whole = 1 WHERE number = ?", .int(tables.number))
-                    // Without knowing how often values occur, SQLite takes the wrong index.
+                    // Without statistics, SQLite's planner chooses the wrong index.
                     try db.execute(sql: "PRAGMA analysis_limit = 1000; ANALYZE")
                 }
                 state.withLock { $0.indexes[namespace]?.isWhole = true }
@@ -206,7 +208,7 @@ package final class IndexFollower: Sendable {
                     after: isLast ? nil : page.last?.key)
             }
         } catch {
-            // The next question begins anew.
+            // The next query restarts the build.
             state.withLock { $0.indexes[namespace] = nil }
             store.report(operation: "build a query index", error: error)
             do { try database.change(tables.delete) } catch {
@@ -332,7 +334,7 @@ package final class IndexFollower: Sendable {
             whole INTEGER NOT NULL);
         """
 
-    /// Opens what is there, or begins anew where it is of no use.
+    /// Opens the database, and replaces it with an empty one if it is corrupt or outdated.
     private func open() throws -> DatabasePool {
         if let known = state.withLock({ $0.database }) { return known }
         do { return try load() } catch {
@@ -394,8 +396,8 @@ package final class IndexFollower: Sendable {
         try db.execute(sql: "DELETE FROM namespace \(which)")
     }
 
-    /// Gives up all that is there: it has rotted, or the store shows what no feed tells. The next
-    /// question begins anew.
+    /// Deletes the index, because it is corrupt or the feed cannot bring it up to date. The next
+    /// query rebuilds it.
     func discard() { work.sync { deleteDatabase() } }
 
     private func deleteDatabase() {
@@ -420,8 +422,7 @@ package final class IndexFollower: Sendable {
     }
 }
 
-/// Whether the store could not be read for now or the work was interrupted,
-/// which says nothing against the index.
+/// Whether an error is a temporary store outage or an interruption, and not a fault of the index.
 func isOutage(_ error: any Error) -> Bool {
     if case StoreError.unavailable = error { return true }
     guard let code: Int32 = (error as? SQLError)?.primaryCode else { return false }

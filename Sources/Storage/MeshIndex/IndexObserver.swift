@@ -2,11 +2,11 @@
 
 package import MeshQuery
 
-/// Learns of each change of an index once queries can see it, and before `catchUp` returns.
+/// Is notified of each index change once queries can see it, and before `catchUp` returns.
 ///
 /// It is called on the index's queue, so it must not call the index.
 package protocol IndexObserver: Sendable {
-    /// Whether it needs the changed rows of a namespace, which take further reads.
+    /// Whether the observer needs a namespace's changed rows. Capturing them costs extra reads.
     func observes(_ namespace: String) -> Bool
     func indexChanged(_ changes: [IndexChange], in namespace: String, matcher: RowMatcher)
     /// Any row may have changed.

@@ -24,7 +24,6 @@ package struct IndexRebuild {
     private let namespace: String
     private var store: any IndexSource { index.store }
 
-    /// Prepares a rebuild.
     package init(of namespace: String, in index: IndexFollower) {
         self.index = index
         self.namespace = namespace
@@ -105,7 +104,8 @@ package struct IndexRebuild {
                     for state in page { try writer.put(state, of: state.key, in: scope) }
                     try writer.finish()
                 }
-                // On a standby, the next erasure can make the feed forget what is left for later.
+                // Replay after each batch, because on a standby the next erasure can remove unread
+                // changes from the feed.
                 let end = store.lastPosition
                 while position < end {
                     try step { position = try replay(after: position, into: new, $0) }

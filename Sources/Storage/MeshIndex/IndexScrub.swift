@@ -3,9 +3,10 @@
 internal import MeshSQL
 package import MeshStore
 
-/// Removes from an index file what other hosts of a shared store have erased.
+/// Removes from this host's index file the records that other hosts of a shared store have erased.
 ///
-/// The table `erased` holds the store's `ErasureMarks` as of each namespace's last rebuild.
+/// The store's `ErasureMarks` hold a value for each namespace that changes with every erasure. The
+/// table `erased` saves them as of each namespace's last rebuild.
 package struct IndexScrub: Sendable {
     private static let schema: String =
         "CREATE TABLE IF NOT EXISTS erased(namespace TEXT PRIMARY KEY, mark BLOB NOT NULL)"
@@ -14,9 +15,9 @@ package struct IndexScrub: Sendable {
 
     package init(of index: IndexFollower) { self.index = index }
 
-    /// Rebuilds the namespaces with erasures that the file has not been through.
+    /// Rebuilds the namespaces that have had an erasure since their last rebuild.
     ///
-    /// - Returns: The erasures of which the file now holds nothing.
+    /// - Returns: The marks of the erasures that have now been applied to the file.
     @discardableResult
     package func run() async throws -> ErasureMarks {
         let marks: ErasureMarks = try index.store.erasureMarks()

@@ -4,10 +4,10 @@ internal import MeshCore
 internal import MeshQuery
 internal import MeshSQL
 
-/// The tables in which the records of one namespace are found.
+/// The SQLite tables that index one namespace.
 ///
-/// They hold only indexed fields. Results come from the records, which are verified. Each field
-/// has two columns: `f` for the value of its `Cell`, and `s` for the shape.
+/// They hold only indexed fields. Results come from the records, which are verified. Each field has
+/// two columns: `f` for the value of its `Cell`, and `s` for its shape (the kind of JSON).
 struct IndexTables: Sendable {
     /// The columns of one field.
     struct Column {
@@ -20,7 +20,7 @@ struct IndexTables: Sendable {
 
     let number: Int64
     let definition: IndexDefinition
-    /// The audience whose records are indexed, with an empty name for every site.
+    /// The audience whose records are indexed, as `audience(of:)` encodes it.
     let audience: String
     let extraction: Extraction
 
@@ -35,7 +35,7 @@ struct IndexTables: Sendable {
     var rows: String { "t\(number)" }
     /// One row for each element of a list that has `[]` in the definition.
     func elements(_ list: Int) -> String { "e\(number)_\(list)" }
-    /// One row for each value in a list that was found in the place of a single value.
+    /// One row for each element of a list that a record has where a single value was expected.
     var members: String { "m\(number)" }
     /// The folded text that is searched.
     var texts: String { "x\(number)" }
@@ -49,7 +49,7 @@ struct IndexTables: Sendable {
 
     private static let perSite = "site"
 
-    /// The same for all scopes that one policy shows.
+    /// Encodes a scope's audience. All scopes of a per-site namespace give the same string.
     static func audience(of scope: Scope) -> String {
         if case .site = scope.audience { perSite } else { "@\(scope.audience)" }
     }
@@ -100,7 +100,8 @@ struct IndexTables: Sendable {
         ]
         if isPerSite { statements.append("CREATE INDEX \(rows)_site ON \(rows)(site, key, entry)") }
         for field in extraction.fields.indices {
-            // In the order of a sorted page, which then reads no other row. `_value` is rare.
+            // The columns follow the sort order of a page, so a page reads only its own rows. Few
+            // records have field 0, `_value`, so its index is partial.
             let filter = field == 0 ? "WHERE f0 IS NOT NULL" : ""
             statements.append(
                 "CREATE INDEX \(rows)_f\(field) ON \(rows)(f\(field), key, site, entry) \(filter)")

@@ -4,9 +4,9 @@ internal import MeshSQL
 
 /// Returns the free pages and the write-ahead log of an index file to the file system.
 struct IndexVacuum {
-    /// Pages of one step, which a query may have to wait for.
+    /// The pages freed in one step, which bounds how long a query may have to wait.
     private static let stepPages = 2048
-    /// Free pages that stay for the next changes.
+    /// The number of free pages that are kept for future writes.
     private static let reserve = 64
     /// Truncating the log costs three syncs, so it waits for a burst of this many changed rows
     /// between two steps, or for `idleStepsMax` steps without a change.

@@ -3,7 +3,7 @@
 internal import MeshQuery
 internal import Synchronization
 
-/// Has SQLite look for an expression in texts.
+/// The name of the SQL function for regular expressions, and its cache of compiled patterns.
 enum PatternFunction {
     static let name = "contains_pattern"
 

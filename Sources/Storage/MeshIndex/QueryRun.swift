@@ -9,7 +9,7 @@ internal import MeshStore
 
 /// One page of a query's result.
 package struct QueryAnswer: Sendable {
-    /// A record as it is now.
+    /// The current state of a matching record.
     package struct Hit: Sendable {
         package let scope: Scope
         package let state: KeyState
@@ -21,7 +21,7 @@ package struct QueryAnswer: Sendable {
 
     /// The records in order, each with those that were joined to it.
     package var hits: [(hit: Hit, joined: [Hit])] = []
-    /// The keys that the index joins to the page, including those of records that have just gone.
+    /// The joined keys according to the index, including those of records that were just deleted.
     package var joinedKeys: Set<String> = []
     /// The number of all matches, if they were counted.
     package var total: Int?
@@ -29,7 +29,7 @@ package struct QueryAnswer: Sendable {
     package var facets: [(path: FieldPath, counts: [(value: Scalar, count: Int)])] = []
     /// Where the next page begins; nil after the last.
     package var next: PageToken?
-    /// The same place as a count of rows, which stays true while this page is kept up to date.
+    /// The same position as a row offset, which stays valid while a live query updates this page.
     package var nextByOffset: PageToken?
     package var warnings: [FieldWarning] = []
     /// The instructions that SQLite ran in the index, to within ten for each statement.
@@ -92,7 +92,7 @@ struct QueryRun {
         return answer
     }
 
-    /// Nil where a cursor would not work: every write changes all ranks, and URLs are short.
+    /// Returns nil if a cursor is too long for a URL, or the order is by rank, which writes change.
     private func token(after row: IndexRow) -> PageToken? {
         guard !sql.isRanked else { return nil }
         let values: [Scalar] = row.dropFirst().map { Scalar($0) }

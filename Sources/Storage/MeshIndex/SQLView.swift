@@ -2,18 +2,18 @@
 
 internal import MeshQuery
 
-/// What SQL sees of a namespace, or of one of its lists.
+/// The view through which users' SQL statements read a namespace or one of its lists.
 struct SQLView {
     struct Column {
         let name: String
         let source: String
         let path: FieldPath
-        /// The field that wanted this name, and the name that it has instead.
+        /// A field that this column's name shadows, and the name of that field's own column.
         var hides: (path: FieldPath, name: String)?
     }
 
     let namespace: String
-    /// The name that it has unless another view does.
+    /// The preferred name. `SQLSandbox` changes it if it is taken.
     let name: String
     private let source: String
     private(set) var columns: [Column] = []

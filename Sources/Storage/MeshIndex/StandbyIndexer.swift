@@ -5,7 +5,7 @@ package import MeshStore
 
 /// Keeps every defined index current on a standby, so that a takeover finds them ready.
 package struct StandbyIndexer: Sendable {
-    /// It is well below the two seconds for which the feed announces an erased key.
+    /// This is well below the two seconds for which the feed announces an erased key.
     private static let followInterval: Duration = .milliseconds(250)
     private static let upkeepInterval: Duration = .seconds(1)
     private static let failurePause: Duration = .seconds(60)

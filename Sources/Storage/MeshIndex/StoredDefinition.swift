@@ -7,11 +7,11 @@ internal import MeshRules
 package import MeshStore
 internal import Synchronization
 
-/// How index definitions are stored in `_indexes@all`.
+/// Reads and encodes the index definitions that are stored in `_indexes@all`.
 ///
-/// The key `NAME` holds the part that release 0.1.0 can parse, so such servers keep answering
-/// queries on those fields. If that is not everything, `NAME/2` holds the whole definition. It
-/// counts only while the two agree, because an older central server replaces `NAME` alone.
+/// The key `NAME` holds the part that version 0.1.0 can parse, so such servers keep answering
+/// queries on those fields. If that is not everything, `NAME/2` holds the full definition. It is
+/// used only while the two agree, because an older central server replaces `NAME` alone.
 package enum StoredDefinition {
     private static let scope = Scope(namespace: NamespacePolicy.indexNamespace, audience: .all)
 

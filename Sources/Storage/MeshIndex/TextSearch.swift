@@ -34,7 +34,7 @@ struct TextSearch {
         return folded
     }
 
-    /// Splits on scalars: to SQLite a quote is a quote, whatever accent follows it.
+    /// Splits by Unicode scalar, because SQLite sees a quote even if a combining accent follows it.
     static func words(of text: String) -> [String] {
         text.unicodeScalars.split { $0.properties.isWhitespace || $0 == "\"" || $0 == "\0" }
             .map { String($0) }

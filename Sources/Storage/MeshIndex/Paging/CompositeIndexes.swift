@@ -3,13 +3,14 @@
 internal import MeshSQL
 internal import Synchronization
 
-/// Whether a page had the composite index that fits it.
+/// Whether the composite index that fits a query existed, and the extra work if it did not.
 enum IndexUse: Sendable {
     case used(IndexKey)
     case missed(IndexKey, excessSteps: Int)
 }
 
-/// Applies a `CompositePolicy` to one set of tables, and ends with them.
+/// Builds and replaces one namespace's composite indexes, as its `CompositePolicy` decides. It
+/// lives as long as the namespace's tables.
 final class CompositeIndexes: Sendable {
     private let policy = Mutex(CompositePolicy())
 

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Decides which composite indexes a namespace has, from the cost of its pages.
+/// Decides which composite indexes a namespace has, from the cost of its queries in SQLite steps.
 ///
-/// A free slot goes to the first expensive page. After that an index must first be missed for a
-/// number of steps, which doubles with each replacement, so that rotating queries cause few builds.
+/// A free slot goes to the first expensive query. After that, the lack of an index must have cost a
+/// threshold of steps before it replaces the least recently used one. The threshold doubles with
+/// each replacement, so that alternating queries cause few builds.
 package struct CompositePolicy: Sendable {
     /// Each index adds one B-tree entry to each record.
     package static let indexesMax = 8
@@ -21,7 +22,7 @@ package struct CompositePolicy: Sendable {
         var excessSteps = 0
     }
 
-    /// It counts pages, so a step of the wall clock has no effect.
+    /// A logical clock that counts queries, so that a jump of the wall clock has no effect.
     private var clock = 0
     private var lastUses: [String: Int] = [:]
     private var candidates: [String: Candidate] = [:]
@@ -36,7 +37,7 @@ package struct CompositePolicy: Sendable {
         lastUses[name] = clock
     }
 
-    /// - Returns: true if the caller must go on with `decide` and `finish`.
+    /// - Returns: true if the caller must now call `decide` and `finish`.
     package mutating func noteMiss(of name: String, excessSteps: Int) -> Bool {
         clock += 1
         var candidate: Candidate = candidates.removeValue(forKey: name) ?? Candidate(since: clock)
@@ -54,7 +55,7 @@ package struct CompositePolicy: Sendable {
         return false
     }
 
-    /// An index is replaced only if no page has used it since the new one was first missed.
+    /// An index is replaced only if no query has used it since the new one was first needed.
     package mutating func decide(existing: [String]) -> Decision {
         lastUses = lastUses.filter { existing.contains($0.key) }
         if existing.count < Self.indexesMax { return .build(replacing: nil) }

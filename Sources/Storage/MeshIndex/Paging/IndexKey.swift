@@ -2,9 +2,10 @@
 
 internal import MeshSQL
 
-/// The columns of a composite index, which also make its name.
+/// The columns of a composite index, from which its name is derived.
 ///
-/// It is an ordinary SQLite index: every release maintains it, and drops it with its table.
+/// It is an ordinary SQLite index, so every server version maintains it and drops it with its
+/// table.
 struct IndexKey: Sendable {
     /// True of every row. SQLite considers a partial index only for statements that repeat its
     /// condition, so composite indexes change no other plan, such as those of the SQL route.

@@ -2,7 +2,8 @@
 
 internal import MeshQuery
 
-/// The filters of a query, classified by what an index in the page's order can do for each.
+/// Plans how to read one page of a sorted query. It classifies each filter by how an index in the
+/// sort order can apply it. Base indexes cover one field each; composite ones are built on demand.
 struct PagePlan {
     /// SQLite seeks once for each combination of the values of the equality filters.
     private static let seeksMax = 512
@@ -116,7 +117,7 @@ struct PagePlan {
         !stretch.isNull || !filters.contains { $0.role == .bound }
     }
 
-    /// `FROM … WHERE …` for one stretch of a scan.
+    /// Returns `FROM … WHERE …` for one segment of a scan.
     func matches(in stretch: inout SortOrder.Stretch, of scan: Scan) -> String {
         var sql: ConditionSQL = self.sql
         sql.probesLists = true

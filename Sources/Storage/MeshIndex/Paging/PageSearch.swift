@@ -10,11 +10,12 @@ extension SQLRow {
     var indexRow: IndexRow { (0..<count).map(value) }
 }
 
-/// Finds the rows of a page, and one more if there is one: the id, then `SortOrder.terms`.
+/// Finds the rows of one result page, plus one to detect a next page. Each row has the id and then
+/// the columns of `SortOrder.terms`.
 ///
-/// SQLite's statistics cannot tell a rare value from a common one, so this type measures instead.
-/// It sorts the matches if they are few, scans in order while they are frequent, and otherwise
-/// sorts them all.
+/// SQLite's statistics cannot tell a rare value from a common one, so this type tries plans under a
+/// budget of steps. It sorts the matches if they are few, scans in order while they are frequent,
+/// and otherwise sorts them all.
 struct PageSearch {
     /// A page is cheap up to this many steps for each row. A fitting index needs about 11.
     private static let cheapStepsPerRow = 30

@@ -39,7 +39,7 @@ struct SortOrder {
     /// The columns whose values make a cursor. A column may occur twice.
     var terms: [Term] { fields + Self.identity }
 
-    /// The rows from a page's cursor on, in stretches that are each a single index seek.
+    /// Splits the rows after a page's cursor into segments that each take a single index seek.
     ///
     /// Null sorts first, and so comes last in descending order.
     func stretches(from page: PageToken, _ bind: Bindings) -> [Stretch] {
@@ -70,11 +70,11 @@ struct SortOrder {
         }
         let places = cursor.values.suffix(3).map { tie.bind.add($0) }.joined(separator: ", ")
         add("(d.key, d.site, d.entry) > (\(places))")
-        // An offset counts across all stretches.
+        // An offset counts across all segments.
         return page.offset > 0 ? [Self.union(of: all.reversed())] : all.reversed()
     }
 
-    /// The first of the stretches has the arguments of all.
+    /// Joins segments with `OR`. The bindings of the first must include those of the others.
     static func union(of stretches: [Stretch]) -> Stretch {
         Stretch(
             condition: stretches.map { "(\($0.condition))" }.joined(separator: " OR "),

@@ -8,7 +8,7 @@ internal import Synchronization
 /// The token of a scan was used, has expired or is from another server.
 package struct ScanExpired: Error {}
 
-/// Keeps unfinished scans between requests. Clients abandon many, so the oldest makes room.
+/// Keeps unfinished scans between requests. Clients abandon many, so the oldest is evicted.
 final class PausedScans: Sendable {
     private static let countMax: Int = 16
     private static let lifetime: Duration = .seconds(60)

@@ -6,20 +6,21 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Evaluates a query by reading its records, one scope after another, in turns of bounded work.
+/// Evaluates a query without an index by reading its records, one scope after another. It runs in
+/// slices of bounded work, between which it can be paused.
 struct RecordScan: Sendable {
     private static let turnTime: Duration = .milliseconds(250)
     private static let turnKeys: Int = 10_000
-    /// A batch is what the shortlist receives at once.
+    /// The limits on the records that are passed to `shortlist` at once.
     private static let batchKeys: Int = 1024
     private static let batchBytes: Int = 256 << 10
 
     private(set) var shortlist: Shortlist
     private(set) var readCount: Int = 0
-    /// The walk is in the first of these.
+    /// The remaining scopes. `walk` is reading the first.
     private var scopes: ArraySlice<Scope>
     private var walk: KeyWalk
-    /// The keys that matter in each further scope.
+    /// The key range to read in each later scope.
     private var range: KeyWalk
     private let stopsAtFullPage: Bool
     private var nextBatchKeys: Int

@@ -26,7 +26,7 @@ package struct SQLCall: Sendable {
 }
 
 extension FieldIndex {
-    /// Runs a statement over those of the namespaces that it names.
+    /// Runs a statement in an `SQLSandbox` that exposes those of `namespaces` that it mentions.
     ///
     /// - Parameter admit: receives the namespaces that the statement reads, and may refuse them.
     /// - Returns: the warnings about the columns that it read.
@@ -40,9 +40,9 @@ extension FieldIndex {
                     "SQL is not available on a server with encryption at rest, which keeps its indexes in memory; use another server"
             )
         }
-        // In a new epoch this gives up the indexes, which must not be taken before.
+        // Catch up before choosing tables, because a new feed epoch discards the indexes.
         try catchUp()
-        // The others are built when somebody asks for them.
+        // Build indexes only for the namespaces that occur in the statement's text.
         let text = call.sql.lowercased()
         var indexes: [String: IndexTables] = [:]
         for name in namespaces where text.contains(name.lowercased()) {
@@ -72,7 +72,7 @@ extension FieldIndex {
 }
 
 extension SQLView.Column {
-    /// A warning if the column has a name that one of the fields wanted.
+    /// A warning if this column shadows a field of the same name.
     fileprivate var ambiguity: FieldWarning? {
         hides.map { field, other in
             FieldWarning(

@@ -6,9 +6,9 @@ internal import MeshSQL
 internal import MeshStore
 
 extension FieldIndex {
-    /// Runs a query. It waits for the disk.
+    /// Runs a query against the index. This blocks on disk I/O.
     ///
-    /// - Parameter patience: how long it waits for an index that is being built.
+    /// - Parameter timeout: how long to wait for an index that is being built.
     package func answer(
         _ query: Query, patience: Duration = .seconds(1)
     ) throws -> QueryAnswer {
@@ -17,18 +17,18 @@ extension FieldIndex {
         return try explainingErrors(in: query.namespace) { try find(query, patience) }
     }
 
-    /// Runs one turn of a query that permits a scan. An index is read on the caller's thread, so
-    /// that a long count delays no scan.
+    /// Runs a query that permits a scan: from an index if one fits, and otherwise for one time
+    /// slice. An index is read on the caller's thread, so that a long count delays no scan.
     ///
-    /// - Parameter mayUseIndex: false if the caller may read only some keys, because the warnings
-    ///   of an index describe all records.
+    /// - Parameter mayUseIndex: false if the caller may read only some keys, because the
+    ///   warnings of an index describe all records.
     package func scan(_ query: Query, mayUseIndex: Bool) async throws -> QueryAnswer {
         guard query.join == nil, query.facets.isEmpty else {
             throw QueryRefusal("facets and joins need an index, and cannot be combined with scan")
         }
         let declared: IndexDefinition? = try definition(of: query.namespace)
         if mayUseIndex, query.scan == .start, let declared, query.benefits(from: declared) {
-            // A scan serves while the index is being built.
+            // Fall back to a scan while the index is being built.
             do { return try answer(query, patience: .milliseconds(100)) } catch is IndexIncomplete {
             }
         }
@@ -55,7 +55,7 @@ extension FieldIndex {
         return answer
     }
 
-    /// Waits a moment for the indexes that a query needs, where they are being built.
+    /// Starts building the indexes that a query needs, and waits briefly for them.
     package func prepare(for query: Query) throws {
         try query.check { try definition(of: $0) }
         for name in query.namespaces {
@@ -63,7 +63,7 @@ extension FieldIndex {
         }
     }
 
-    /// The shapes of the values in each indexed field.
+    /// Counts the kinds of values in each indexed field.
     package func statistics(of namespace: String) throws -> FieldStatistics {
         try explainingErrors(in: namespace) {
             try catchUp()
@@ -103,7 +103,7 @@ extension FieldIndex {
         try query.check { try definition(of: $0) }
         let site: String? = if case .one(let name) = query.sites { name } else { nil }
         try store.repairs.requireComplete(namespaces: query.namespaces, site: site)
-        // In a new epoch this gives up the indexes, which must not be taken before.
+        // Catch up before choosing tables, because a new feed epoch discards the indexes.
         try catchUp()
         let (index, database) = try follower.index(query.namespace, patience)
         let joined = try query.join.map { try follower.index($0.namespace, patience).0.tables }

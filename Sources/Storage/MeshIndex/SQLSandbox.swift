@@ -5,24 +5,23 @@ internal import Glibc
 internal import MeshCrypto
 internal import MeshQuery
 
-/// Why a statement was refused, or ended before its time.
+/// Why an SQL statement was rejected or aborted.
 package struct InsightRefusal: Error, Sendable {
     package let reason: String
 }
 
-/// Statements in SQL over what the indexes hold, for people who want to know.
+/// Runs an untrusted SQL statement against the query index, with limits on size, memory and time.
 ///
-/// Whoever writes one is not trusted. He has a connection of his own that can only read, on which
-/// each namespace that he may read is a view. The tables are read through views whose names are
-/// chance, since SQLite tells its authorizer only by which view a table is read, and whoever knew
-/// that name could give it to a query of his own. The steps, the memory and the time of a statement
-/// are bounded.
+/// Each statement gets its own read-only connection, on which every namespace that the caller may
+/// read is a view. That view selects from an inner view with a random name, and the authorizer
+/// allows tables to be read only through inner views. Their names must be secret: SQLite gives the
+/// authorizer only the name of the enclosing view, which a `WITH` clause could imitate.
 ///
 /// Source: sqlite.org, "Defense Against The Dark Arts".
 final class Insight {
-    /// Steps of SQLite's machine between two looks at the clock.
+    /// The number of SQLite instructions between checks of the time and memory limits.
     private static let stepsBetweenLooks: Int32 = 50
-    /// By how much SQLite's memory may grow meanwhile, that of all connections together.
+    /// How much SQLite's memory use, over all connections, may grow during the statement.
     private static let memoryMax: Int64 = 64 << 20
 
     private var connection: OpaquePointer?
@@ -30,18 +29,18 @@ final class Insight {
     private let memory = sqlite3_memory_used()
     /// The namespaces that may be read, by the root pages of their tables and indexes.
     private var roots: [Int64: String] = [:]
-    /// The views by which tables may be read.
+    /// The random names of the inner views, through which tables may be read.
     private var doors: Set<String> = []
-    /// The views that statements name, by their names in lower case.
+    /// The views that statements can use, by lower-case name.
     private var views: [String: SQLView] = [:]
-    /// The namespace of each table behind them.
+    /// The namespace of each underlying table.
     private var tables: [String: String] = [:]
     /// The namespaces whose tables the statement opens.
     private(set) var namespacesRead: Set<String> = []
     /// The columns that the statement uses, by namespace.
     private(set) var columnsRead: [String: [SQLView.Column]] = [:]
 
-    /// Opens a connection to the file of the indexes.
+    /// Opens the index file, and exposes the given namespaces.
     init(_ path: String, _ indexes: [String: IndexTables], within time: Duration) throws {
         let (seconds, atto) = time.components
         end =
@@ -49,7 +48,7 @@ final class Insight {
             + UInt64(clamping: atto / 1_000_000_000)
         let code = sqlite3_open_v2(path, &connection, SQLITE_OPEN_READONLY, nil)
         guard code == SQLITE_OK else { throw refusal() }
-        // Said later, this would drop the views.
+        // This must come first, because changing it drops all temporary views.
         try run("PRAGMA temp_store = MEMORY")
         Collation.install(in: connection)
         let sorted = indexes.sorted { $0.key < $1.key }
@@ -59,7 +58,7 @@ final class Insight {
             for list in lists { try create(SQLView(name, index, list: list)) }
             for table in [index.rows] + lists.map(index.elements) { tables[table] = name }
         }
-        // What is looked at now is what is read later.
+        // The transaction keeps the root pages that are read here valid for the statement.
         try run("PRAGMA query_only = 1; PRAGMA trusted_schema = 0; BEGIN")
         try each("SELECT tbl_name, rootpage FROM main.sqlite_schema") { row in
             let name = sqlite3_column_text(row, 0).map { String(cString: $0) } ?? ""
@@ -81,9 +80,9 @@ final class Insight {
 
     deinit { sqlite3_close_v2(connection) }
 
-    // MARK: What is to be seen
+    // MARK: Views
 
-    /// SQLite takes names for equal that differ in case alone, and keeps some for itself.
+    /// Adds underscores to a name that SQLite reserves, or that differs from another only in case.
     private func create(_ view: SQLView) throws {
         var name = view.name.lowercased().hasPrefix("sqlite_") ? "_\(view.name)" : view.name
         while views[name.lowercased()] != nil { name += "_" }
@@ -105,7 +104,7 @@ final class Insight {
         columnsRead[view.namespace, default: []].append(column)
     }
 
-    /// Visits the rows of a statement of our own.
+    /// Visits the rows of an internal statement.
     private func each(_ sql: String, _ visit: (OpaquePointer) throws -> Void) throws {
         var statement: OpaquePointer?
         guard sqlite3_prepare_v2(connection, sql, -1, &statement, nil) == SQLITE_OK, let statement
@@ -114,10 +113,10 @@ final class Insight {
         while sqlite3_step(statement) == SQLITE_ROW { try visit(statement) }
     }
 
-    /// Refuses what would open anything but the tables that may be read.
+    /// Rejects a statement whose bytecode opens anything but the permitted tables.
     ///
-    /// The authorizer is not asked about columns that `USING` or `NATURAL` merge; what SQLite's
-    /// machine is going to open does not lie.
+    /// The authorizer is not enough, because it is not called for columns that `USING` or `NATURAL`
+    /// merge.
     private func checkWhatOpens(_ sql: String) throws {
         try each("EXPLAIN " + sql) { row in
             let code = sqlite3_column_text(row, 1).map { String(cString: $0) } ?? ""
@@ -142,9 +141,9 @@ final class Insight {
             reason: sqlite3_errmsg(connection).map { String(cString: $0) } ?? "out of memory")
     }
 
-    // MARK: What may be done
+    // MARK: Authorization and limits
 
-    /// Functions that take neither memory without end nor anything of the machine.
+    /// These functions use bounded memory and have no access to the host.
     private static let functions: Set<String> = [
         "abs", "avg", "coalesce", "count", "date", "datetime", "dense_rank", "first_value", "iif",
         "ifnull", "instr", "julianday", "lag", "last_value", "lead", "length", "like", "glob",
@@ -170,14 +169,14 @@ final class Insight {
             return functions.contains(function) ? SQLITE_OK : SQLITE_DENY
         case SQLITE_READ:
             if name.lowercased().hasPrefix("sqlite_") { return SQLITE_DENY }
-            // The views are of this connection alone, and all else is what they show.
+            // The `temp` schema holds only this connection's views, which are safe to read.
             let column = second.map { String(cString: $0) } ?? ""
             if let database, String(cString: database) == "temp" {
                 insight.noteRead(of: column, in: name)
                 return SQLITE_OK
             }
             // Counting rows names no column and no view, and the table may be the statement's own
-            // `WITH` table. `checkWhatOpens` refuses any other.
+            // `WITH` table. `checkOpenedTables` refuses any other.
             if column.isEmpty { return SQLITE_OK }
             let view = inside.map { String(cString: $0) } ?? ""
             return insight.doors.contains(view) ? SQLITE_OK : SQLITE_DENY
@@ -185,7 +184,8 @@ final class Insight {
         }
     }
 
-    /// Nanoseconds, some milliseconds late: it is looked at millions of times.
+    /// Monotonic nanoseconds. The coarse clock lags a little, but is cheap to read millions of
+    /// times.
     private static var clock: UInt64 {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC_COARSE, &time)
@@ -199,7 +199,7 @@ final class Insight {
         return isLarge || clock > insight.end ? 1 : 0
     }
 
-    // MARK: The statement
+    // MARK: Execution
 
     /// - Parameter admit: receives the namespaces that the statement reads, before it starts.
     func run(
@@ -259,7 +259,7 @@ final class Insight {
 
     private func check(_ statement: OpaquePointer, _ call: SQLCall) throws {
         guard sqlite3_stmt_isexplain(statement) == 0, sqlite3_stmt_readonly(statement) != 0 else {
-            throw InsightRefusal(reason: "only SELECT is answered")
+            throw InsightRefusal(reason: "only SELECT statements are allowed")
         }
         guard Int(sqlite3_bind_parameter_count(statement)) == call.arguments.count else {
             throw InsightRefusal(

@@ -2,15 +2,14 @@
 
 internal import Synchronization
 
-/// Whose statement in SQL is answered now, and who waits.
+/// Limits how many SQL statements run at once, so that reports do not delay other work.
 ///
-/// What people want to know holds up nobody else, and an operator's turn comes before that of all
-/// the screens that ask the same again and again.
+/// Operators have priority over apps, such as dashboards that repeat the same statement.
 package final class InsightTurns: Sendable {
-    /// Most statements at a time, and most of them for apps.
+    /// The maximum number of running statements, in total and for apps.
     private static let countMax = 2
     private static let appsMax = 1
-    /// Most that wait. Each statement ends within its time, so all of them have their turn.
+    /// The capacity of the queue. It keeps moving, because every statement has a time limit.
     private static let waitingMax = 16
 
     private struct Waiter {
@@ -35,12 +34,12 @@ package final class InsightTurns: Sendable {
 
     private let state = Mutex(State())
 
-    /// Waits for a turn, and does something in it.
+    /// Waits for a free slot, and runs `body` in it.
     ///
-    /// - Throws: `InsightsBusy` where too many wait.
-    package func take<Answer: Sendable>(
-        isOperator: Bool, _ body: () async throws -> Answer
-    ) async throws -> Answer {
+    /// - Throws: `SQLQueueFull` if too many statements are waiting.
+    package func take<Value: Sendable>(
+        isOperator: Bool, _ body: () async throws -> Value
+    ) async throws -> Value {
         try await withCheckedThrowingContinuation { turn in
             let isNow = state.withLock { state -> Bool? in
                 if state.hasRoom(isOperator) {
@@ -74,5 +73,4 @@ package final class InsightTurns: Sendable {
     }
 }
 
-/// Too many statements wait to be answered.
 package struct InsightsBusy: Error {}
