@@ -47,7 +47,7 @@ package struct Metric: Sendable {
         return text
     }
 
-    /// A label value may come from another server.
+    /// Escapes a label value, which may come from another server and contain any character.
     private static func escape(_ text: String) -> String {
         text.unicodeScalars.reduce(into: "") { escaped, scalar in
             if scalar == "\\" || scalar == "\"" || scalar == "\n" { escaped += "\\" }

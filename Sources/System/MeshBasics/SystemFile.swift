@@ -74,7 +74,7 @@ package final class SystemFile: Sendable {
     package func synchronize() throws { _ = try retrying(name) { fsync(descriptor) } }
 }
 
-// Inside the class, its methods hide these functions.
+// Aliases of the system calls, which the methods of `SystemFile` would shadow.
 private let (systemRead, systemWrite) = (read, write)
 
 private func retrying<Value: SignedInteger>(_ subject: String, _ call: () -> Value) throws -> Value

@@ -18,7 +18,7 @@ final class BodyBuffer {
     private var reader: EventLoopPromise<[UInt8]>?
     private var onRead: ((_ needsContinue: Bool) -> Void)?
 
-    /// - Parameter onRead: called whenever the handler has made room, until the body has ended.
+    /// - Parameter onRead: called after each read by the handler, until the body has ended.
     init(limit: Int, awaitsContinue: Bool, onRead: @escaping (_ needsContinue: Bool) -> Void) {
         self.limit = limit
         self.awaitsContinue = awaitsContinue
@@ -27,7 +27,7 @@ final class BodyBuffer {
 
     var isFull: Bool { bytes.count >= Self.capacity }
 
-    /// The handler's end, which may be called on any thread.
+    /// Returns the function with which the handler reads. It may be called on any thread.
     func source(on loop: any EventLoop) -> BodyReader.Source {
         let bound = NIOLoopBound(self, eventLoop: loop)
         return {
@@ -44,7 +44,7 @@ final class BodyBuffer {
         deliver()
     }
 
-    /// Only the first ending counts.
+    /// Completes or fails the body. Later calls are ignored.
     func end(_ result: Result<Void, HTTPFailure>) {
         guard ending == nil else { return }
         ending = result

@@ -13,7 +13,7 @@ package final class BodyReader: Sendable {
 
     /// The announced length; nil if the body is chunked.
     package let length: Int?
-    /// Nil once it has ended.
+    /// Nil once the body has ended.
     private let source: Mutex<Source?>
     private let unread: Mutex<ArraySlice<UInt8>>
 

@@ -4,15 +4,14 @@ internal import CNIOLinux
 internal import Glibc
 internal import NIOCore
 
-/// Turns connections away before descriptors run out, and those that bring no request.
+/// Closes connections that exceed the limits of `ConnectionLimiter` or send no request.
 ///
-/// Without a descriptor the server could not accept anything any more, links of neighbours and the
-/// files of its database among it.
+/// This keeps file descriptors available for peer links and database files.
 final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 
-    /// Seconds within which a new connection has to send the head of a request.
+    /// A new connection must send a request head within this time.
     private static let firstHeadSeconds: Int64 = 10
 
     private let connections: Connections
@@ -27,8 +26,8 @@ final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
 
     static let loopback = "loopback"
 
-    /// Which host an address is of: one has many of IPv6 in its network of 64 bits, and many on
-    /// loopback.
+    /// The key under which a client's connections are counted. One host can use many addresses, so
+    /// all of loopback shares a key, and so does each IPv6 /64 network.
     static func host(_ address: SocketAddress?) -> String {
         guard let text = address?.ipAddress, !Connections.isLoopback(text) else {
             return loopback
@@ -47,10 +46,10 @@ final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
             ObjectIdentifier(channel), of: Self.host(remote),
             isKnown: Connections.isLoopback(remote.ipAddress ?? "")
         ) {
-            // At once, and not when what goes out has gone.
+            // Close at once, without waiting for pending output.
             loop.execute { bound.value.close(promise: nil) }
         }
-        // Over TLS a refusal waits for the handshake, too.
+        // The timer also covers a refusal, which has to wait for the TLS handshake.
         timer = loop.scheduleTask(in: .seconds(Self.firstHeadSeconds)) {
             channel.close(promise: nil)
         }

@@ -9,13 +9,12 @@ struct EncodedResponse {
     private static let inlineBytesMax: Int = 64 << 10
 
     private(set) var bytes: ByteBuffer
-    /// The place of `HTTPDates.lines` in the bytes.
+    /// The position of `HTTPDates.lines` in the bytes.
     private(set) var dateRange: Range<Int> = 0..<0
     /// The body, if it has yet to be sent after the bytes.
     private(set) var remainder: Response.Body?
     private(set) var isChunked: Bool = false
 
-    /// - Parameter framing: says whether the connection stays after this response.
     init(_ response: Response, _ framing: Framing, dateLines: String) {
         var fields: Fields = response.headers
         let code: UInt = response.status.code

@@ -2,10 +2,10 @@
 
 package import NIOHTTP1
 
-/// The name of a header field; upper and lower case mean the same.
+/// The case-insensitive name of a header field.
 package struct FieldName: Equatable, Sendable {
     package let text: String
-    /// FNV-1a without regard to case, which decides nearly every comparison.
+    /// A case-insensitive FNV-1a hash, which decides nearly every comparison.
     private let digest: UInt32
 
     package init(_ text: String) {
@@ -74,12 +74,12 @@ package struct FieldName: Equatable, Sendable {
     package static let acceptPatch = FieldName("Accept-Patch")
     package static let xContentTypeOptions = FieldName("X-Content-Type-Options")
 
-    /// Fields by which a proxy tells for whom it asks (RFC 7239; what was customary before it).
+    /// The headers that mark a request as forwarded by a proxy (RFC 7239 and its predecessors).
     package static let ofProxies = ["Forwarded", "X-Forwarded-For", "X-Real-IP", "Via"]
         .map { FieldName($0) }
 }
 
-/// The header fields of a request or an answer.
+/// The header fields of a request or a response.
 package struct Fields: Sendable, ExpressibleByDictionaryLiteral {
     package private(set) var entries: [(name: FieldName, value: String)] = []
     /// A Bloom filter of the names, because most lookups are for a field that is absent.
@@ -95,7 +95,7 @@ package struct Fields: Sendable, ExpressibleByDictionaryLiteral {
 
     package var all: HTTPHeaders { HTTPHeaders(entries.map { ($0.name.text, $0.value) }) }
 
-    /// A field's value; of several fields of one name all values, as a list (RFC 9110, §5.3).
+    /// A field's value. Repeated fields are joined with commas (RFC 9110, §5.3).
     package subscript(name: FieldName) -> String? {
         get {
             guard filter & name.filterBit != 0 else { return nil }
@@ -118,7 +118,7 @@ package struct Fields: Sendable, ExpressibleByDictionaryLiteral {
         filter |= name.filterBit
     }
 
-    /// Adds fields; the caller knows that none of them is there.
+    /// Appends fields without checking for duplicates.
     package mutating func add(_ more: Fields) {
         entries += more.entries
         filter |= more.filter

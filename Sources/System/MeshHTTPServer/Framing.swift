@@ -2,18 +2,17 @@
 
 internal import NIOHTTP1
 
-/// What of a request decides how its answer is put into HTTP/1.
+/// The properties of a request that determine how its response is framed in HTTP/1.
 struct Framing {
     var isForHead: Bool
     var isKeptAlive: Bool
-    /// Whether the response is in HTTP/1.0.
     var isOld: Bool
 
-    /// That of what is no request.
+    /// The framing of the response to input that could not be parsed.
     static let broken = Framing(isForHead: false, isKeptAlive: false, isOld: false)
 
-    /// Whether the connection may stay after this answer. HTTP/1.0 knows no chunks: what is made as
-    /// it is sent ends with the connection there.
+    /// Whether the connection can stay open after this body. HTTP/1.0 has no chunked encoding, so
+    /// it ends a streamed body by closing the connection.
     func keepsAlive(_ body: Response.Body) -> Bool {
         if isOld, case .stream = body { false } else { isKeptAlive }
     }
@@ -21,7 +20,7 @@ struct Framing {
 
 extension Framing {
     init(_ head: HTTPRequestHead) {
-        // After an offer to go on in another protocol the parser takes nothing more.
+        // SwiftNIO's parser stops after a request to switch protocols.
         let staysHTTP: Bool = head.method != .CONNECT && !head.headers.contains(name: "Upgrade")
         self.init(
             isForHead: head.method == .HEAD, isKeptAlive: head.isKeepAlive && staysHTTP,

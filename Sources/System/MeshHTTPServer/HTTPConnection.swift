@@ -3,28 +3,27 @@
 internal import NIOCore
 internal import NIOHTTP1
 
-/// One connection of a client: takes one request after the other, and sends its answer.
+/// Serves the requests of one client connection, one at a time.
 ///
-/// Whatever can be answered at once is, on the connection's own loop: for a read or a write of a
-/// till each hand-over to another thread would cost more than the work itself. Requests that come
-/// while another is answered wait (pipelining, RFC 9112, §9.3.2), and nothing more is read then.
+/// A response that needs no waiting is produced on the connection's event loop, because a thread
+/// switch would cost more than a typical read or write. Pipelined requests (RFC 9112, §9.3.2) are
+/// queued, and the socket is not read until the queue is empty.
 final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundIn = Never
     typealias OutboundOut = ByteBuffer
 
     private enum Phase {
-        /// The next request may come.
         case idle
         /// The handler examines the head on another thread.
         case admitting
-        /// The body comes.
+        /// The body is being collected in memory.
         case reading(Reading)
         /// The handler is running, and reads the body as it arrives.
         case streaming(Request, BodyBuffer)
-        /// The request was answered before its body was here.
+        /// The response has been sent early, and the rest of the body is dropped.
         case discarding
-        /// The whole request is here.
+        /// The request is complete, and its response is being produced or sent.
         case answering(Request)
     }
 
@@ -44,11 +43,11 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private var ends = false
     private let idleTimer = IdleTimer()
     private var stream: Task<Void, Never>?
-    /// Parts of requests that came while another was answered: what one read brought.
+    /// The parts of pipelined requests. It holds at most the input of one socket read.
     private var waiting = CircularBuffer<RequestPart>()
     private var parserError: HTTPParserError?
     private var isTaking = false
-    /// Whether parts of one read are coming in.
+    /// True from the first part of a socket read until `channelReadComplete`.
     private var isInRead = false
     private var (isInputClosed, isClosing) = (false, false)
     private var isReadHeld = false
@@ -92,11 +91,11 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         context.fireChannelInactive()
     }
 
-    /// The server ends: what is being answered is, and nothing more is taken.
+    /// On shutdown, the current response is finished and no further request is accepted.
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case ChannelEvent.inputClosed? = event as? ChannelEvent {
             isInputClosed = true
-            // A body that has not come never will; what is asked already is answered.
+            // Complete requests still get their responses; an incomplete body fails.
             return takeWaiting(context)
         }
         if event is TransferMonitor.InputTimedOut { return abandonBody(context) }
@@ -109,7 +108,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         guard let parserError = error as? HTTPParserError else {
-            // What comes after something that was no HTTP is none either.
+            // The decoder also rejects all input after a parse error, which is handled already.
             let isKnown = isClosing || isAnswering || self.parserError != nil
             if error is ByteToMessageDecoderError, isKnown { return }
             return context.close(promise: nil)
@@ -197,8 +196,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         context.read()
     }
 
-    /// Nothing is read while answers wait for a client that does not take them, or while the
-    /// handler of a streamed body is behind.
+    /// Applies backpressure while the client does not read its responses, or the handler of a
+    /// streamed body is behind.
     func read(context: ChannelHandlerContext) {
         let isBehind: Bool = !waiting.isEmpty || streamedBody?.isFull == true
         isReadHeld = !isClosing && (isBehind || !context.channel.isWritable)
@@ -234,7 +233,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         gate?.noteRequest()
         let request: Request
         do { request = try Request(head, from: peer) } catch {
-            // Of a head that is refused nothing can be relied on.
+            // The framing of an invalid head cannot be trusted, so the connection closes.
             var framing = head.framing
             framing.isKeptAlive = false
             phase = .discarding
@@ -322,7 +321,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         let count = buffer.readableBytes
         switch phase {
         case .reading(var reading):
-            // Taken out, so that appending does not copy what is there.
+            // Drop the second reference to the body, so that appending does not copy it.
             phase = .idle
             let limit = reading.terms.limit.bytes
             guard count <= limit - reading.request.body.count else {
@@ -362,7 +361,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    // MARK: The answer
+    // MARK: The response
 
     private func answer(_ reading: Reading, _ context: ChannelHandlerContext) {
         let terms = reading.terms
@@ -374,7 +373,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
         answer.resolve(on: server.executor, isUrgent: terms.isUrgent) {
             [memory = terms.memory] make in
-            // Responses are built here, not on a thread that has other writes to do.
+            // Build the response on the event loop, to keep the store's writer thread free.
             bound.eventLoop.execute { bound.value.reply(memory, with: make) }
         }
     }
@@ -431,7 +430,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             bound.eventLoop.execute {
                 let (connection, context) = bound.value
                 connection.stream = nil
-                // An answer that was cut short must not look like a whole one.
+                // Omit the final chunk, so that a truncated response does not look complete.
                 guard isWhole else { return context.close(promise: nil) }
                 if inChunks { context.write(NIOAny(ByteBuffer(string: "0\r\n\r\n")), promise: nil) }
                 connection.end(keepsAlive, context)
@@ -443,7 +442,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         idleTimer.noteActivity()
         isSending = false
         if case .answering = phase { phase = .idle }
-        // The write can re-enter `takeWaiting`, which must not start another request then.
+        // The write can re-enter `processPending`, which must not start another request then.
         if !keepsAlive || ends { isClosing = true }
         context.flush()
         guard isClosing else { return takeWaiting(context) }

@@ -3,7 +3,7 @@
 internal import Glibc
 internal import Synchronization
 
-/// The fields `Server` and `Date`, made once a second (RFC 9110, §6.6.1).
+/// The `Server` and `Date` header lines, formatted once per second (RFC 9110, §6.6.1).
 final class HTTPDates: Sendable {
     private let made = Mutex<(second: Int64, lines: String)>((-1, ""))
 

@@ -4,26 +4,29 @@ package import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// Tells the connections of a server that it ends.
+/// The channel event that tells connections that the server is shutting down.
 struct ServerEnds: Sendable {}
 
-/// Where a server is reached.
 package enum Endpoint: Sendable {
     case tcp(host: String, port: Int)
     case unix(path: String)
 }
 
-/// Accepts connections, and ends them.
+/// An HTTP/1.1 server on SwiftNIO for one TCP port or Unix socket.
+///
+/// A connection's pipeline is `TransferMonitor` (timeouts), optional TLS, `ConnectionGuard`
+/// (limits), `RequestScanner` (parsing) and `HTTPConnection`, which calls the `RequestHandler`. The
+/// handler admits each request by its head, so a refused body is never held in memory. Work that
+/// may block runs on `executor`, never on an event loop.
 package final class HTTPServer: Sendable {
-    /// Seconds that connections have to end with the server.
+    /// How long connections may take to finish during shutdown.
     private static let secondsToEnd: Int64 = 2
 
-    /// The longest head of a request, in bytes.
     static let headBytesMax = 32 * 1024
     static let fieldBytesMax = 8 * 1024
     static let fieldCountMax = 64
 
-    /// The value of `Retry-After` for a client that is turned away.
+    /// The value of `Retry-After` when a limit is exceeded.
     package static let retryAfterSeconds = 1
 
     /// Makes the channel handler that encrypts one connection.
@@ -147,7 +150,7 @@ package final class HTTPServer: Sendable {
     }
 }
 
-/// The connections of a server, to end them with it.
+/// Tracks a server's connections, so that it can close them on shutdown.
 private final class OpenConnections: Sendable {
     private struct State {
         var channels: [ObjectIdentifier: any Channel] = [:]
@@ -168,7 +171,7 @@ private final class OpenConnections: Sendable {
         if hasEnded { channel.close(promise: nil) }
     }
 
-    /// - Returns: those that are open; whoever comes now is turned away.
+    /// Returns the open connections. Any that is added later is closed at once.
     func end() -> [any Channel] {
         state.withLock { state in
             state.hasEnded = true

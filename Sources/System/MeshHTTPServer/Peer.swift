@@ -30,7 +30,7 @@ package final class Peer: Sendable {
         set { storedNote.withLock { $0 = newValue } }
     }
 
-    /// Counts a cached response, and hands over the count at the first one of each period.
+    /// Counts a cached response. The first call in each period returns and resets the count.
     package func countReplay(in period: Int) -> Int? {
         replays.wrappingAdd(1, ordering: .relaxed)
         guard replayPeriod.load(ordering: .relaxed) != period else { return nil }
@@ -38,10 +38,9 @@ package final class Peer: Sendable {
         return replays.exchange(0, ordering: .relaxed)
     }
 
-    /// Whether `greet` has succeeded, which is final.
     package var isKnown: Bool { hasGreeted.load(ordering: .relaxed) }
 
-    /// Counts the connection as authenticated. See `Connections.greet`.
+    /// See `ConnectionLimiter.markAuthenticated`. Success lasts for the whole connection.
     package func greet(among connections: Connections) -> Bool {
         if !isKnown, connections.greet(connection) { hasGreeted.store(true, ordering: .relaxed) }
         return isKnown

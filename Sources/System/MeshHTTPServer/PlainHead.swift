@@ -2,10 +2,10 @@
 
 internal import NIOHTTP1
 
-/// A request head in the form that ordinary clients send, which can be read in only one way.
+/// A fast parser for the unambiguous request heads that ordinary clients send.
 ///
-/// That is HTTP/1.1 in printable ASCII on a persistent connection, with at most one
-/// `Content-Length`. This type refuses nothing: SwiftNIO's parser judges every other input.
+/// These are HTTP/1.1 in printable ASCII on a persistent connection, with at most one
+/// `Content-Length`. This type refuses nothing: all other input goes to SwiftNIO's parser.
 struct PlainHead {
     /// Both are below the server's limits, so those need no second check.
     static let bytesMax: Int = 4096
@@ -63,7 +63,7 @@ struct PlainHead {
         guard !fields.has(.transferEncoding), !fields.has(upgrade), !fields.has(proxyConnection),
             fields[.connection].map({ $0 == "keep-alive" || $0 == "Keep-Alive" }) ?? true
         else { return nil }
-        // The values of repeated fields are joined by commas, which are no digits.
+        // Repeated fields are joined by commas, so they fail the test for digits.
         guard let text = fields[.contentLength] else { return 0 }
         return text.utf8.allSatisfy(isDigit) ? Int(text) : nil
     }

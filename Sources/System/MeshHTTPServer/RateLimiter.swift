@@ -25,7 +25,7 @@ package final class RateLimiter<Client: Hashable & Sendable>: Sendable {
         interval = .nanoseconds(1_000_000_000 / Int64(perSecond))
     }
 
-    /// Counts a request, or returns false. A refused client has room again within a second.
+    /// Counts a request, or returns false. A refused client may send again within a second.
     package func admits(_ client: Client, at now: NIODeadline = .now()) -> Bool {
         state.withLock { state in
             if state.fullAt.count >= capacity, now >= state.nextSweep {

@@ -4,7 +4,7 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import Synchronization
 
-/// Answers a read with the bytes that the handler produced for an identical one.
+/// Caches encoded responses, and replays them for byte-identical reads.
 ///
 /// The key is the whole request, so no header can be overlooked. Whatever else a response depends
 /// on is checked before each use, by `Response.isCurrent` and `Admission.readmits`. A response that

@@ -3,7 +3,7 @@
 package import NIOCore
 package import NIOHTTP1
 
-/// A request, with its whole body once that is here.
+/// An HTTP request. Its body is empty during admission.
 package struct Request: Sendable {
     let head: RequestHead
     package let peer: Peer
@@ -16,7 +16,7 @@ package struct Request: Sendable {
         (self.head, self.peer) = (head, peer)
     }
 
-    /// - Throws: `HTTPFailure`, for a head that two readers could take for two different things.
+    /// - Throws: `HTTPFailure` if the target is too long or the host is ambiguous.
     package init(
         _ head: HTTPRequestHead, from remoteAddress: SocketAddress?, on connection: Connections.ID
     ) throws {
@@ -24,11 +24,11 @@ package struct Request: Sendable {
     }
 
     package var method: HTTPMethod { head.method }
-    /// What was asked for, percent-encoded, without the query.
+    /// The percent-encoded path, without the query.
     package var path: String { head.path }
     package var query: Substring { head.query.text[...] }
     package var headers: Fields { head.headers }
-    /// The host that the request names: of its target, or of its field `Host` (RFC 9112, §3.2).
+    /// The host from an absolute target, or else from the `Host` header (RFC 9112, §3.2).
     package var authority: String { head.authority }
     /// Whether the server could repeat its response. See `ReplayCache`.
     package var isReplayable: Bool { head.cacheKey != nil }
@@ -41,15 +41,13 @@ package struct Request: Sendable {
         streamedBody = BodyReader(length: try bodyLength(atMost: .max), source: source)
     }
 
-    /// The parameters of the query, percent-decoded, in their order.
-    ///
-    /// - Throws: for one that nobody can read.
+    /// The percent-decoded query parameters, in order. Throws if one is malformed.
     package func parameters() throws -> [(name: String, value: String)] {
         if let part = head.query.malformed { throw HTTPFailure.badParameter(part) }
         return head.query.parameters
     }
 
-    /// A parameter of the query, percent-decoded; nil where it is not there.
+    /// The percent-decoded value of the first query parameter with this name.
     package func parameter(_ name: String) -> String? {
         head.query.parameters.first { $0.name == name }?.value
     }

@@ -19,9 +19,8 @@ enum RequestPart {
     }
 }
 
-/// The request line and the headers, taken apart once and shared by all copies of a request.
+/// The request line and the headers, parsed once and shared by all copies of a request.
 final class RequestHead: Sendable {
-    /// Longest target that is taken, in bytes.
     static let targetBytesMax = 7 * 1024
 
     let method: HTTPMethod
@@ -67,7 +66,7 @@ final class RequestHead: Sendable {
             cacheKey: nil)
     }
 
-    /// Refuses a head that two readers could take for two different things.
+    /// Refuses an overlong target, and a missing or repeated `Host` header.
     func validate() throws(HTTPFailure) {
         guard targetBytes <= Self.targetBytesMax else { throw .targetTooLong(bytes: targetBytes) }
         let hosts: Int = headers.count(of: .host)

@@ -11,7 +11,7 @@ final class RequestScanner: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 
-    /// Most bytes of a connection that SwiftNIO's parser has not taken.
+    /// The most input that SwiftNIO's parser may buffer.
     private static let undecodedBytesMax = 1 << 18
 
     private let connection: HTTPConnection

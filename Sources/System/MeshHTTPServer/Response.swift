@@ -15,7 +15,7 @@ package struct Response: Sendable {
     package var status: HTTPResponseStatus
     package var headers: Fields
     package var body: Body
-    /// Whether it goes on until the client or the server ends: a feed, of which there may be many.
+    /// Whether it streams until either side closes. Such feeds are too many to compress.
     package var isEndless = false
     /// Shared by copies of a response whose body never changes, which is then compressed once.
     package var codedBodies: CodedBodies?
@@ -33,7 +33,7 @@ package struct Response: Sendable {
     }
 }
 
-/// Takes the parts of an answer that is made as it is sent.
+/// Receives the parts of a streamed response body.
 package struct ResponseWriter: Sendable {
     private let sink: @Sendable (ByteBuffer) async throws -> Void
 
@@ -55,6 +55,6 @@ package struct ResponseWriter: Sendable {
         }
     }
 
-    /// Returns once the part has gone to the kernel, so that a slow client slows whoever writes.
+    /// Returns once the kernel has the bytes, so a slow client applies backpressure.
     package func write(_ buffer: ByteBuffer) async throws { try await sink(buffer) }
 }

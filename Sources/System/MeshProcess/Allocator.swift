@@ -3,24 +3,23 @@
 internal import FoundationEssentials
 internal import Glibc
 
-/// The C library's allocator: what it is told, so that a server which had a busy hour does not keep
-/// the memory of that hour.
+/// Tunes glibc's allocator, so that a server returns memory after a burst of load.
 ///
-/// As it comes, glibc has eight heaps a core, and takes ever larger pieces from them instead of
-/// from the system. Those heaps stay fragmented. Other C libraries are left as they are.
+/// By default, glibc keeps eight arenas per core and serves ever larger blocks from them instead of
+/// using `mmap`. Those arenas stay fragmented. Other C libraries are left alone.
 package enum Allocator {
-    // Names of mallopt(3), in no module of Swift's.
+    // Parameters of mallopt(3), which Swift does not import.
     private static let trimThreshold: CInt = -1
     private static let topPad: CInt = -2
     private static let mmapThreshold: CInt = -3
     private static let arenaMax: CInt = -8
 
-    /// Pieces above this come from the system, and go back to it at once.
+    /// Larger blocks use `mmap`, and return to the system as soon as they are freed.
     private static let largeByteCount: CInt = 128 << 10
     /// A heap keeps this much free. With less, each large batch faults its memory in again.
     private static let spareByteCount: CInt = 2 << 20
 
-    /// Sets the allocator up; to be called before there are threads.
+    /// Call this before any other thread starts.
     package static func configure() {
         typealias Option = @convention(c) (CInt, CInt) -> CInt
         guard let option = function("mallopt", as: Option.self) else { return }

@@ -2,18 +2,17 @@
 
 internal import Glibc
 
-/// Dumps of the memory of a process that has keys in it.
+/// Keeps the keys in this process's memory out of core dumps.
 package enum MemoryDumps {
     /// `PR_SET_DUMPABLE` (prctl(2)).
     private static let setDumpable: CInt = 4
 
-    /// No dump is written when the process ends badly, and no other process of its user may look
-    /// into it.
+    /// Disables core dumps, and stops other processes of the same user from reading the memory.
     package static func forbid() {
         var none = rlimit(rlim_cur: 0, rlim_max: 0)
         setrlimit(__rlimit_resource_t(RLIMIT_CORE.rawValue), &none)
-        // A collector of dumps that the kernel feeds itself does not look at the limit. Swift sees
-        // no functions with variable arguments.
+        // The limit does not apply to dumps that the kernel pipes to a collector, so `prctl` is
+        // needed too. It is looked up at run time, because Swift imports no variadic C functions.
         typealias Control =
             @convention(c) (CInt, CUnsignedLong, CUnsignedLong, CUnsignedLong, CUnsignedLong)
             -> CInt

@@ -2,17 +2,15 @@
 
 internal import Glibc
 
-/// What a program says on its standard output, and on standard error.
+/// Unbuffered standard output and standard error.
 ///
-/// A failed write does not end the process: a server whose log is on a full disk, or whose journal
-/// was restarted, must go on.
+/// A failed write does not end the process: a server must survive a full log disk or a restart of
+/// the journal.
 package enum StandardStream: Int32, Sendable {
     case output = 1
     case errors = 2
 
-    /// Writes bytes.
-    ///
-    /// - Returns: 0, or why not all could be written, as the system numbers it.
+    /// Writes all the bytes, and returns 0 or the `errno` of the failure.
     @discardableResult
     package func write(_ bytes: some Sequence<UInt8>) -> Int32 {
         let bytes = Array(bytes)

@@ -3,7 +3,7 @@
 internal import CSQLite
 internal import Synchronization
 
-/// The state of a connection, which moves between threads from one loan to the next.
+/// The state of an SQLite connection, which a pool lends to one thread after another.
 ///
 /// SQLite does not lock it. Statements run only through a `Database`, which is not `Sendable`.
 final class Connection: Sendable {

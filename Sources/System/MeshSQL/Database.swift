@@ -39,7 +39,7 @@ public final class Database {
     public var handle: OpaquePointer? { connection.handle }
     /// The options that the connection was opened with.
     public var options: Options { connection.options }
-    /// What the connection's user keeps from one loan to the next.
+    /// State of the caller's own, which stays with the connection when it returns to its pool.
     public var context: (any Sendable)? {
         get { connection.context.withLock { $0 } }
         set { connection.context.withLock { $0 = newValue } }

@@ -40,12 +40,12 @@ public final class DatabasePool: Sendable {
     /// Lends the writing connection outside any transaction.
     public func withWriter<T>(_ body: (Database) throws -> T) throws -> T { try writer.lend(body) }
 
-    /// Reads one state of the database.
+    /// Runs `body` in a read transaction, which sees one snapshot of the database.
     @inlinable public func look<T>(_ body: (Database) throws -> T) throws -> T {
         try withReader { db in try db.transaction("BEGIN DEFERRED") { try body(db) } }
     }
 
-    /// Makes changes together or not at all.
+    /// Runs `body` in a write transaction, which is rolled back if it throws.
     @inlinable public func change<T>(_ body: (Database) throws -> T) throws -> T {
         try withWriter { db in try db.transaction("BEGIN IMMEDIATE") { try body(db) } }
     }

@@ -6,14 +6,13 @@ package import NIOCore
     internal import NIOSSL
 #endif
 
-/// Whom a client believes.
+/// A client's TLS configuration: its trusted CAs and an optional client certificate.
 package struct ClientTLS: Sendable {
     #if TLS
         private let context: NIOSSLContext
     #endif
 
-    /// - Parameter authority: PEM, whose certificates are believed; nil for those that the host
-    ///   knows.
+    /// - Parameter authority: a PEM file of trusted CAs; nil for the system's trust store.
     /// - Parameter identity: PEM files, for a server that requires a client certificate.
     package init(
         authority: String?, identity: (certificate: String, key: String)? = nil
@@ -40,10 +39,10 @@ package struct ClientTLS: Sendable {
         #endif
     }
 
-    /// What a connection to a host begins with.
+    /// Creates the channel handler that encrypts a connection to `host`.
     package func handler(for host: String) throws -> any ChannelHandler {
         #if TLS
-            // An address is no name; the certificate is held to the address of the connection then.
+            // SNI cannot carry an IP address. Without a name, NIOSSL verifies the peer's address.
             let isAddress = (try? SocketAddress(ipAddress: host, port: 0)) != nil
             return try NIOSSLClientHandler(
                 context: context, serverHostname: isAddress ? nil : host)

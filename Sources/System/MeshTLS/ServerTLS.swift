@@ -12,15 +12,13 @@ package import NIOCore
     internal import Synchronization
 #endif
 
-/// Why there is no TLS, for a person.
+/// A failure to set up TLS, with a message for the operator.
 package struct TLSError: Error, CustomStringConvertible {
-    /// What and where.
     package let description: String
 
-    /// Names a reason.
     package init(_ description: String) { self.description = description }
 
-    /// What a failed handshake says to a person; nil for another error.
+    /// Explains why a peer's certificate was rejected; nil for any other error.
     package static func reason(of error: any Error) -> String? {
         #if TLS
             if "\(error)".contains("CERTIFICATE_VERIFY_FAILED") {
@@ -40,16 +38,14 @@ package struct TLSError: Error, CustomStringConvertible {
     #endif
 }
 
-/// A server's certificate and its key, read anew once their files change.
+/// A server's certificate and private key, which are reloaded when their files change.
 package final class ServerTLS: Sendable {
     #if TLS
         private struct State {
             var context: NIOSSLContext
-            /// The files when they were read last.
+            /// The result of `fileVersions` at the last attempt to load.
             var seen: [Int]
-            /// The last second of the certificate, since 1970.
             var end: Int
-            /// What the files contain.
             let configuration: TLSConfiguration
             var certificates: (installed: [UInt8], renewed: [UInt8]?)
         }
@@ -60,13 +56,10 @@ package final class ServerTLS: Sendable {
         private let complain: @Sendable (String) -> Void
     #endif
 
-    /// Reads the files.
-    ///
     /// - Parameters:
-    ///   - certificate: PEM: that of the server, then those that lead to its authority.
-    ///   - key: PEM.
-    ///   - complain: takes what is wrong with files that were changed later; what was there before
-    ///     goes on then.
+    ///   - certificate: a PEM file with the server's certificate, followed by its chain.
+    ///   - key: a PEM file with the private key.
+    ///   - onReloadError: called if changed files are invalid. The old ones then stay in use.
     package init(
         certificate: String, key: String, complain: @escaping @Sendable (String) -> Void
     ) throws(TLSError) {
@@ -78,7 +71,6 @@ package final class ServerTLS: Sendable {
         #endif
     }
 
-    /// Reads the files again if they have changed.
     package func reloadIfChanged() {
         #if TLS
             state.withLock { state in
@@ -122,10 +114,10 @@ package final class ServerTLS: Sendable {
         #endif
     }
 
-    /// What a new connection begins with.
+    /// Creates the channel handler that encrypts a new connection.
     package func handler() throws(TLSError) -> any ChannelHandler {
         #if TLS
-            // Two files are looked at for each connection, which costs less than its handshake.
+            // This calls `stat` twice, which costs less than the handshake.
             reloadIfChanged()
             return NIOSSLServerHandler(context: state.withLock(\.context))
         #else
@@ -133,7 +125,7 @@ package final class ServerTLS: Sendable {
         #endif
     }
 
-    /// When the certificate ends, in seconds since 1970.
+    /// When the certificate expires, in seconds since 1970.
     package var end: Int {
         #if TLS
             state.withLock(\.end)
@@ -146,7 +138,7 @@ package final class ServerTLS: Sendable {
 #if TLS
     extension ServerTLS {
         private static func read(_ certificate: String, _ key: String) throws(TLSError) -> State {
-            // Before they are read: a change meanwhile is seen by the next connection.
+            // Take the versions first, so that the next connection notices a concurrent change.
             let seen = stamp(certificate, key)
             let chain: [NIOSSLCertificate]
             do { chain = try NIOSSLCertificate.fromPEMFile(certificate) } catch {
@@ -163,7 +155,7 @@ package final class ServerTLS: Sendable {
                 certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(secret))
             configuration.minimumTLSVersion = .tlsv12
             configuration.applicationProtocols = ["http/1.1"]
-            // What is closed has been sent; nobody has to wait for the other end's farewell.
+            // All output is sent before a close, so the peer's close_notify is hardly needed.
             configuration.shutdownTimeout = .milliseconds(200)
             do {
                 return State(
@@ -187,7 +179,7 @@ package final class ServerTLS: Sendable {
             }
         }
 
-        /// What changes with two files.
+        /// The modification time, size and inode of each file, for detecting changes.
         private static func stamp(_ paths: String...) -> [Int] {
             paths.flatMap { path in
                 var found = stat()

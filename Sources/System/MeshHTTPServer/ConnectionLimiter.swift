@@ -2,18 +2,18 @@
 
 internal import Synchronization
 
-/// Who is connected, and who may be.
+/// Limits connections so that unauthenticated clients cannot lock out authenticated ones.
 ///
-/// Whoever shows a token, or is on this host, is known, and shares the allowance of connections.
-/// All others are strangers until they do. Strangers have few places of their own; where those are
-/// taken the newest is let in, and the host that has most of them loses its oldest. An app that
-/// brings its token at once gets through, however many addresses somebody else has on the network.
+/// A connection counts as authenticated once it presents a token, or from the start on loopback.
+/// Authenticated connections share a `Quota`, and the others have a separate, smaller pool. When
+/// that pool is full, a new connection evicts the oldest one of the host that has the most. A
+/// client that sends its token promptly thus gets in, however many addresses an attacker has.
 package final class Connections: Sendable {
-    /// A connection by its channel: an address may be connected twice, to two ports.
+    /// Identifies a channel. A remote address is not unique: it may connect to two ports.
     package typealias ID = ObjectIdentifier
 
     private enum Standing {
-        /// Came as the so many-th.
+        /// The value is the connection's number in order of arrival.
         case stranger(UInt64)
         case known
     }
@@ -36,10 +36,7 @@ package final class Connections: Sendable {
     private let turnedAway: @Sendable () -> Void
     private let state = Mutex(State())
 
-    /// - Parameters:
-    ///   - known: how many connections those who are known may have.
-    ///   - strangers: how many all others may have.
-    ///   - turnedAway: called whenever a stranger makes way for another, to count it.
+    /// - Parameter onEviction: called for each evicted connection, for metrics.
     package init(known: Allowance, strangers: Int, turnedAway: @escaping @Sendable () -> Void) {
         self.known = known
         strangersMax = strangers
@@ -51,12 +48,9 @@ package final class Connections: Sendable {
         address == "::1" || address.hasPrefix("127.") || address.hasPrefix("::ffff:127.")
     }
 
-    /// Takes a new connection in.
+    /// Registers a new connection, or returns false if it exceeds the quota.
     ///
-    /// - Parameters:
-    ///   - isKnown: whether it comes from this host.
-    ///   - turnAway: ends the connection, where it has to make way.
-    /// - Returns: false if there is no room for it.
+    /// - Parameter close: called if the connection is evicted.
     func enter(
         _ id: ID, of host: String, isKnown: Bool,
         turnAway: @escaping @Sendable () -> Void
@@ -79,14 +73,14 @@ package final class Connections: Sendable {
         return true
     }
 
-    /// The oldest of the host that has most.
+    /// Removes the oldest connection of the host that has the most, and returns its `close`.
     private static func displaced(_ state: inout State) -> (@Sendable () -> Void)? {
         let most = state.strangers.values.map(\.count).max() ?? 0
-        // Of several that have as many, that which has waited longest.
+        // If several hosts have that many, the oldest connection of all of them goes.
         let oldest = state.strangers.values.filter { $0.count == most }
             .compactMap { $0.min { $0.key < $1.key } }.min { $0.key < $1.key }
         guard let id = oldest?.value, let connection = state.all.removeValue(forKey: id) else {
-            preconditionFailure("a stranger has a connection")
+            preconditionFailure("a full pool must contain a connection")
         }
         forget(connection, &state)
         return connection.turnAway
@@ -101,10 +95,10 @@ package final class Connections: Sendable {
         state.strangerCount -= 1
     }
 
-    /// A request on a connection has shown who it is from.
+    /// Moves a connection from the unauthenticated pool to the quota.
     ///
-    /// - Returns: false if there is no room for one more that is known, or if the connection had to
-    ///   make way before that: its request must not be carried out, since nobody would hear of it.
+    /// - Returns: false if the quota is exhausted or the connection was already evicted. The
+    ///   request must then not run, because the client would not learn its result.
     package func greet(_ id: ID) -> Bool {
         enum Found { case stranger(String), known, gone }
         let found: Found = state.withLock { state in
@@ -124,7 +118,7 @@ package final class Connections: Sendable {
                 state.all[id]?.standing = .known
                 return .stranger(host)
             }
-            // Another request of it was first, or it is gone.
+            // Return the quota if the connection was authenticated or closed concurrently.
             if case .stranger = standing { return true }
             known.give(1, of: host)
             if case .known = standing { return true }
@@ -132,7 +126,6 @@ package final class Connections: Sendable {
         }
     }
 
-    /// A connection has ended.
     func leave(_ id: ID) {
         let wasKnown: String? = state.withLock { state in
             guard let connection = state.all.removeValue(forKey: id) else { return nil }

@@ -2,9 +2,8 @@
 
 internal import Synchronization
 
-/// What all clients may hold of one thing at a time; no client holds more than half of it.
-///
-/// One app that goes wild, or one host that means harm, leaves the others what they need.
+/// A limit on a shared resource, such as connections or memory. No client may hold more than half
+/// of it, so a faulty or hostile one cannot starve the others.
 package final class Allowance: Sendable {
     private struct State {
         var taken = 0
@@ -15,13 +14,13 @@ package final class Allowance: Sendable {
     private let refused: @Sendable () -> Void
     private let state = Mutex(State())
 
-    /// - Parameter refused: called whenever somebody is refused, to count it.
+    /// - Parameter onRefusal: called for each refusal, for metrics.
     package init(total: Int, refused: @escaping @Sendable () -> Void) {
         self.total = total
         self.refused = refused
     }
 
-    /// - Returns: whether so much was left, and so much of the owner's half.
+    /// Returns false if the amount would exceed the total or the owner's half of it.
     func take(_ amount: Int, for owner: String) -> Bool {
         let isTaken = state.withLock { state in
             let index = state.byOwner.index(forKey: owner)
@@ -44,7 +43,7 @@ package final class Allowance: Sendable {
             guard let index = state.byOwner.index(forKey: owner),
                 state.byOwner.values[index] >= amount
             else {
-                preconditionFailure("more is given back than was taken")
+                preconditionFailure("released more than was acquired")
             }
             state.taken -= amount
             state.byOwner.values[index] -= amount
@@ -53,7 +52,7 @@ package final class Allowance: Sendable {
     }
 }
 
-/// What one request, or one feed, holds of an allowance until it ends.
+/// The part of a `Quota` that one request or feed holds until it ends.
 package final class Claim: Sendable {
     private let allowance: Allowance
     private let owner: String

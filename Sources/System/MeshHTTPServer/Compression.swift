@@ -6,16 +6,16 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import Synchronization
 
-/// How an answer can be made shorter for its way (RFC 9110, §8.4.1; zstd: RFC 9659).
+/// A compression format for responses (RFC 9110, §8.4.1, and RFC 9659 for zstd).
 enum ContentCoding: String, CaseIterable {
     case zstd, gzip
 
-    /// Fewest bytes of an answer for which that is worth the work.
+    /// A smaller body is not worth compressing.
     static let byteCountMin = 4096
-    /// So many bytes are made shorter at once, on the connection's loop, where others wait.
+    /// The most bytes compressed in one step, because a step may block the event loop.
     static let pieceByteCount = 1 << 16
 
-    /// The shortest that a client takes; nil where it takes none.
+    /// The best coding that the client accepts, if any.
     static func accepted(by request: Request) -> Self? {
         let field = request.headers[.acceptEncoding]
         return allCases.first { Accept.names($0.rawValue, in: field) }
@@ -23,9 +23,9 @@ enum ContentCoding: String, CaseIterable {
 }
 
 extension Response {
-    /// The answer, shorter where it is long and its client takes it so.
+    /// Compresses the response if it is large enough and the client accepts a coding.
     ///
-    /// One with an entity tag stays as it is: the tag names its bytes.
+    /// A response with an entity tag is left alone, because the tag identifies its exact bytes.
     func coded(for request: Request) -> Response {
         guard status == .ok, !headers.has(.eTag), !headers.has(.contentEncoding) else {
             return self
@@ -77,11 +77,11 @@ extension Response {
     }
 }
 
-/// Codes one answer, part by part.
+/// Compresses one response body incrementally.
 final class ContentCodec: Sendable {
     private let worker: Mutex<any CodecWorker>
 
-    /// Nil where there is no memory for it.
+    /// Returns nil if memory cannot be allocated.
     init?(_ coding: ContentCoding) {
         switch coding {
         case .zstd:
@@ -93,7 +93,7 @@ final class ContentCodec: Sendable {
         }
     }
 
-    /// Codes the next part so that whoever gets it can read all of it.
+    /// Compresses and flushes the next part, so that the client can decode it at once.
     func encode(_ part: ByteBuffer, isLast: Bool) -> ByteBuffer {
         var output = ByteBuffer()
         worker.withLock { worker in
@@ -107,7 +107,7 @@ private protocol CodecWorker: AnyObject {
     func encode(_ part: UnsafeRawBufferPointer, isLast: Bool, to output: inout ByteBuffer)
 }
 
-/// How many bytes are made at once.
+/// The output space that each call into the library is given.
 private let stepByteCount = 1 << 16
 
 private final class ZstdWorker: CodecWorker {
@@ -129,7 +129,7 @@ private final class ZstdWorker: CodecWorker {
                 var made = ZSTD_outBuffer(dst: room.baseAddress, size: room.count, pos: 0)
                 left = ZSTD_compressStream2(
                     context, &made, &input, isLast ? ZSTD_e_end : ZSTD_e_flush)
-                precondition(ZSTD_isError(left) == 0, "libzstd takes any bytes")
+                precondition(ZSTD_isError(left) == 0, "libzstd can compress any input")
                 return made.pos
             }
         }
@@ -137,13 +137,13 @@ private final class ZstdWorker: CodecWorker {
 }
 
 private final class GzipWorker: CodecWorker {
-    /// What zlib keeps points back to it, so it stays where it is.
+    /// zlib's internal state points back to this structure, so its address must be stable.
     private let state: UnsafeMutablePointer<z_stream>
 
     init?() {
         state = .allocate(capacity: 1)
         state.initialize(to: z_stream())
-        // 16 more than the window's bits asks for the head and the end of gzip (RFC 1952).
+        // Adding 16 to the window bits selects the gzip header and trailer (RFC 1952).
         let code = deflateInit2_(
             state, 1, Z_DEFLATED, MAX_WBITS + 16, 8, Z_DEFAULT_STRATEGY, ZLIB_VERSION,
             Int32(MemoryLayout<z_stream>.size))

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What stands in `If-Match` and `If-None-Match` (RFC 9110, §13.1).
+/// The value of `If-Match` or `If-None-Match` (RFC 9110, §13.1).
 package enum TagList: Equatable {
     package struct Tag: Equatable {
         package let isWeak: Bool
         package let text: Substring
     }
 
-    /// Any state that holds a value.
+    /// `*`, which matches any existing value.
     case any
     case tags([Tag])
 
-    /// - Returns: nil for a list that cannot be read; an empty one can (§5.6.1). A tag without
-    ///   its quotes is taken, as it is easily lost in a shell.
+    /// Returns nil for a malformed list; an empty list is valid (§5.6.1). A tag without quotes is
+    /// accepted, because a shell easily removes them.
     package init?(_ field: String) {
         var rest = field[...].drop { Self.isSpace($0) }
         if rest.first == "*" {
@@ -51,33 +51,11 @@ package enum TagList: Equatable {
         character == " " || character == "\t"
     }
 
-    /// Whether a state of this tag is among them, by the weak comparison (§8.8.3.2).
+    /// Whether the list matches a tag by weak comparison (§8.8.3.2).
     package func contains(_ tag: String) -> Bool {
         switch self {
         case .any: true
         case .tags(let tags): tags.contains { $0.text == tag }
         }
-    }
-}
-
-/// Media types that a client takes (RFC 9110, §12.5.1).
-package enum Accept {
-    /// Whether a type is named, and not with a weight of zero.
-    package static func names(_ type: String, in field: String?) -> Bool {
-        guard let field else { return false }
-        return field.split(separator: ",").contains { range in
-            let parts = range.split(separator: ";").map { trimmed($0).lowercased() }
-            guard parts.first == type else { return false }
-            return !parts.dropFirst().contains { part in
-                let weight = part.split(separator: "=", maxSplits: 1).map(trimmed)
-                return weight.count == 2 && weight[0] == "q" && Double(weight[1]) == 0
-            }
-        }
-    }
-
-    private static func trimmed(_ text: Substring) -> Substring {
-        let start = text.drop { $0 == " " || $0 == "\t" }
-        guard let last = start.lastIndex(where: { $0 != " " && $0 != "\t" }) else { return "" }
-        return start[...last]
     }
 }
