@@ -6,7 +6,7 @@ internal import MeshHTTPServer
 internal import NIOCore
 internal import NIOHTTP1
 
-/// What one listener serves, and to whom.
+/// Authenticates, limits and routes the requests of one listener.
 final class APIHandler: RequestHandler {
     /// The clients that a listener is for.
     enum Audience {
@@ -56,7 +56,8 @@ final class APIHandler: RequestHandler {
             findings.headers = try gate.crossOriginFields(request)
             let verdict = try verdict(request, findings: &findings)
             admission = Admission(verdict, headers: findings.headers)
-            // The warning about a site ends when its first server joins, which no stamp covers.
+            // A warning about an unknown site ends when its first server joins. `AccessValidity`
+            // does not notice that, so a response with a warning is not cached.
             if let stamp, let client = findings.client, !findings.headers.has(.warning),
                 gate.isRepeatable(client, for: request)
             {
@@ -71,7 +72,8 @@ final class APIHandler: RequestHandler {
         return admission
     }
 
-    /// A request that fails here takes the ordinary path, which counts and words any refusal.
+    /// Whether a cached response may be replayed. If not, the request takes the ordinary path,
+    /// which counts and explains any refusal.
     private func readmits(_ peer: Peer, as client: Access, under stamp: AccessStamp) -> Bool {
         guard peer.isKnown || client == .nobody, stamp.holds(for: client),
             !resources.isPartitioned, limits.rate.admits(peer, as: client)
@@ -90,7 +92,7 @@ final class APIHandler: RequestHandler {
         for warning in HeaderCheck.warnings(about: request, given: response) {
             response.addWarning(warning)
         }
-        // Published files are pages; no other response may act as one.
+        // Only published content may run as a web page.
         if !request.path.hasPrefix("/content/") { response.headers.add(Gatekeeper.answerFields) }
     }
 

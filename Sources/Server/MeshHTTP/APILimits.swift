@@ -4,28 +4,27 @@ internal import Glibc
 internal import Mesh
 internal import MeshHTTPServer
 
-/// The limits of the API.
+/// The limits on connections, memory, feeds and request rate, which all listeners share.
 struct APILimits: Sendable {
-    /// Bytes of bodies of all requests that are not answered yet.
+    /// The total size of the bodies of all requests in progress.
     static let bodyBytes = 64 << 20
     /// An upload is charged 1 MiB, so one client gets half of `ActiveUploads.countMax`.
     private static let streamedBytes: Int = 16 << 20
-    /// Descriptors for 2,048 links, the database, the content that is fetched, and the admin
-    /// socket; half of all where there are fewer.
+    /// File descriptors reserved for 2,048 peer links, the database, content downloads and the
+    /// admin socket. At most half of the process's limit is reserved.
     static let descriptorsKept = 2560
-    /// Most connections of apps, however many descriptors there are.
     static let connectionsMax = 6144
-    /// Of so many connections one may be of somebody who has not shown yet who it is.
+    /// One in this many connection slots is for unauthenticated clients.
     static let strangersPart = 4
 
     let connections: Connections
     let bodies: Allowance
-    /// Streamed bodies last long, so they must not use up the allowance of other writes.
+    /// Streamed bodies last long, so they must not use up the quota of other writes.
     let streamedBodies: Allowance
     let feeds: Allowance
     let rate: RequestRate
 
-    /// - Parameter count: counts, by name, where a limit bites.
+    /// - Parameter count: increments a metric whenever a limit is exceeded.
     init(requestsPerSecond: Int?, count: @escaping @Sendable (NodeEvent) -> Void) {
         let strangers = Self.connectionCount / Self.strangersPart
         connections = Connections(
@@ -39,7 +38,7 @@ struct APILimits: Sendable {
         rate = RequestRate(setting: requestsPerSecond) { count(.httpRateOverLimit) }
     }
 
-    /// A connection may have a file of content open.
+    /// Each connection is given two descriptors, because it may have a content file open.
     private static var connectionCount: Int {
         var limit = rlimit()
         guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return 16 }

@@ -11,11 +11,11 @@ internal import MeshReplication
 internal import MeshTLS
 internal import NIOCore
 
-/// Where the HTTP API is served.
+/// The settings of the HTTP API.
 public struct APIConfiguration: Sendable {
     /// `host:port` for local apps; nil for none.
     public var listen: String? = "127.0.0.1:7373"
-    /// Whether the operator has chosen `listen`, so that loopback is no oversight.
+    /// Whether the operator set `listen`, which means that a loopback address is intended.
     package var isListenExplicit: Bool = false
     /// The admin socket's path.
     public var adminSocket: String
@@ -23,42 +23,41 @@ public struct APIConfiguration: Sendable {
     public var hosts: [String] = []
     /// Origins whose pages may use this server, such as `http://menu.example:8080`.
     public var origins: [String] = []
-    /// Where apps reach this server, as `http://HOST:PORT`, where that is not where it listens.
+    /// The URLs to advertise, as `http://HOST:PORT`, if they differ from `listen`.
     public var urls: [String] = []
-    /// Whether apps on the segment find this server by DNS-SD, where it serves other hosts.
+    /// Whether to advertise the API by DNS-SD, unless it listens only on loopback.
     public var isAnnounced = true
-    /// Asks programs on this host for a token too.
+    /// Whether clients on this host need a token too.
     public var loopbackNeedsToken = false
-    /// Serves other addresses than loopback without TLS.
+    /// Whether addresses other than loopback may be served without TLS.
     public var allowPlaintext = false
     /// The requests per second that each client may send; 0 for no limit. Nil allows 10,000 from
     /// other hosts and any number from loopback.
     public var requestsPerSecond: Int?
     /// Uses the feed format, server names and batch content type of release bf53ad9.
     public var isLegacy = false
-    /// Answers SQL with this partition's part, as release 0.2.0 did, instead of refusing it.
+    /// Answers SQL with this shard's part, as release 0.2.0 did, instead of refusing it.
     public var allowsPartialSQL: Bool = false
-    /// The server's certificate and its key, as paths of files in PEM; nil serves without TLS.
+    /// The paths of the PEM certificate and private key; nil disables TLS.
     public var tls: (certificate: String, key: String)?
     /// Where a renewal of that certificate is saved; nil keeps it only in the store.
     package var renewalFile: String?
 
-    /// Serves content to everybody who reaches the port, without a token.
+    /// Whether published content is served without a token.
     public var contentOpen = false
-    /// `host:port` for content alone, which gives its pages an origin of their own; nil serves it
-    /// beside the API.
+    /// A separate `host:port` for content, which gives its pages their own origin. With nil,
+    /// content is served on `listen`.
     public var contentListen: String?
-    /// `host:port` for monitors: metrics and whether the server is well, to everybody who reaches
-    /// the port; nil serves them beside the API alone.
+    /// An additional `host:port` that serves metrics and health probes without a token.
     public var metricsListen: String?
 
-    /// The last lines of the log, for an operator who asks from afar.
+    /// Supplies the last lines of the log for remote diagnostics.
     public var logTail: @Sendable () -> [String] = { [] }
 
-    /// The defaults.
+    /// Creates the default configuration.
     public init(adminSocket: String) { self.adminSocket = adminSocket }
 
-    /// Why the configuration is refused; nil if it is not.
+    /// Why the configuration is invalid; nil if it is valid.
     public var refusal: String? {
         for origin in origins where !Self.isOrigin(origin) {
             return "http.origins: expected https://HOST or http://HOST:PORT, not '\(origin)'"
@@ -87,7 +86,7 @@ public struct APIConfiguration: Sendable {
             """
     }
 
-    /// Whether a text is an origin as browsers write it: scheme and host, no path.
+    /// Whether the text is an origin as browsers send it: in lower case and without a path.
     private static func isOrigin(_ text: String) -> Bool {
         for scheme in ["http://", "https://"] where text.hasPrefix(scheme) {
             let host = text.dropFirst(scheme.count)
@@ -97,8 +96,12 @@ public struct APIConfiguration: Sendable {
     }
 }
 
-/// Serves a node's records, status and changes over HTTP: one port for apps, one socket for the
-/// operator.
+/// Serves a node's HTTP API on the admin socket and on the ports for apps, content and metrics.
+///
+/// Each listener has an `APIHandler`. Before it reads a body, it authenticates the client
+/// (`Gatekeeper`), applies `APILimits`, finds the route (`RouteTable`) and checks its permission.
+/// The request then runs in one of the `Resources`, or `PartitionRouter` sends it to the central
+/// server that has the data. Every error becomes a problem document (RFC 9457).
 public struct APIServer: Sendable {
     private let node: MeshNode
     private let configuration: APIConfiguration
@@ -112,7 +115,7 @@ public struct APIServer: Sendable {
     public init(node: MeshNode, configuration: APIConfiguration, logger: Logger) {
         self.node = node
         var configuration = configuration
-        // Whoever has found the server by DNS-SD may call it by the name that he was given.
+        // A client that found the server by DNS-SD uses the advertised host name.
         if configuration.isAnnounced {
             configuration.hosts.append(ServiceOffer.host(of: node.certificate))
         }
@@ -164,20 +167,20 @@ public struct APIServer: Sendable {
             ] {
                 guard let address = listen.flatMap({ Address($0) }) else { continue }
                 let (host, port) = (address.bareHost, Int(address.port))
-                // A host that has no IPv4 yet knows the name by IPv6 alone.
+                // Until the host has an IPv4 address, `localhost` resolves only to IPv6.
                 let known = host == "localhost" ? "127.0.0.1" : host
                 tasks.addTask {
-                    // A monitor brings no secret, and is shown none.
+                    // The metrics port neither receives nor reveals secrets.
                     let tls = face == .monitors ? nil : tls
                     try await serve(.tcp(host: known, port: port), face, tls: tls, ready: ready)
                 }
             }
-            // The first that fails ends all: a port that is taken is not waited for.
+            // The first failure, such as a port in use, stops all listeners.
             while try await tasks.next() != nil {}
         }
     }
 
-    /// Says each day that a certificate ends soon: then no app could reach this server.
+    /// Logs a daily warning near the certificate's expiry, which would lock out all clients.
     private func remind(of tls: ServerTLS) async {
         while !Task.isCancelled {
             let days = (tls.end - Int(Date().timeIntervalSince1970)) / 86_400
@@ -200,7 +203,7 @@ public struct APIServer: Sendable {
             return await ready()
         }
         unlink(path)
-        // The socket is made under this mask, so that it is never open to others, not for a moment.
+        // Binding under this umask leaves no moment at which other users could connect.
         let mask = umask(0o177)
         try await serve(.unix(path: path), .operators, tls: nil) {
             umask(mask)
@@ -209,7 +212,7 @@ public struct APIServer: Sendable {
         }
     }
 
-    /// What an operator changes where the endpoint cannot be opened.
+    /// Names the setting of a listener, for error messages.
     private func setting(_ face: APIHandler.Audience) -> String {
         switch face {
         case .operators: "the admin socket \(configuration.adminSocket)"
@@ -258,6 +261,6 @@ public struct APIServer: Sendable {
 /// Why the API cannot be served.
 public struct APIError: Error, CustomStringConvertible {
     let reason: String
-    /// The reason, for a person.
+    /// A message for the operator.
     public var description: String { reason }
 }

@@ -3,7 +3,7 @@
 internal import Mesh
 internal import MeshCore
 
-/// Where apps on the site's network reach this server.
+/// Advertises the URLs at which clients on the site's network reach this server.
 struct AppEndpoints: Sendable {
     /// Clients get a wrong URL for this long after the address changes, or after a clone stops.
     private static let pause: Duration = .seconds(5)
@@ -14,7 +14,7 @@ struct AppEndpoints: Sendable {
     let mesh: MeshConfiguration
     let configuration: APIConfiguration
 
-    /// Tells the site, and apps on the segment, until the task is cancelled.
+    /// Publishes the URLs to the site's servers and by DNS-SD, until the task is cancelled.
     func tell() async {
         var round: Int = 0
         while !Task.isCancelled {
@@ -23,7 +23,7 @@ struct AppEndpoints: Sendable {
                 try? await Task.sleep(for: Self.pause)
                 continue
             }
-            // On a full disk it is tried again; until then apps know the other servers.
+            // The next round retries a failure, such as a full disk. Clients have other servers.
             try? await siteDirectory.publish(urls)
             if round == 0, configuration.isAnnounced, mesh.discovery, let port = own.listen?.port {
                 await offer.offer(
@@ -40,6 +40,6 @@ struct AppEndpoints: Sendable {
         OwnAddresses(configuration: configuration, shared: mesh.siteAddress)
     }
 
-    /// A server that advertises the shared address takes part in holding it.
+    /// Listing the site's virtual address makes this server a candidate for holding it.
     private var urls: [String] { own.urls + (mesh.siteAddress.map { [own.url(of: $0)] } ?? []) }
 }

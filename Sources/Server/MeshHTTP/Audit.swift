@@ -4,7 +4,8 @@ internal import Mesh
 internal import MeshHTTPServer
 internal import NIOHTTP1
 
-/// Logs the successful changes of operator tokens, and of any client that asks for it.
+/// Writes an audit log entry for each successful change that was made with an operator's token, or
+/// that has the header `Mesh-Audit`.
 struct Audit: Sendable {
     /// The console sends this header, so that its changes are logged under an app's token too.
     private static let header = FieldName("Mesh-Audit")
@@ -24,7 +25,7 @@ struct Audit: Sendable {
         (self.activity, self.call) = (activity, call)
     }
 
-    /// The same answer, which is logged once it has succeeded.
+    /// Wraps a handler's result, so that it is logged if it succeeds.
     func observing(_ answer: Answer) -> Answer {
         switch answer {
         case .now(let response): .now(log(response))

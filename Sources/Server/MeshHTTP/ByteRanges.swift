@@ -35,8 +35,8 @@ extension Response {
         case outside
     }
 
-    /// Reads a `Range` field. Several ranges, and what is not understood, get the whole file, as
-    /// RFC 9110, §14.2 allows.
+    /// Parses a `Range` header. Multiple or malformed ranges select the whole file, as RFC 9110,
+    /// §14.2 allows.
     private static func range(_ text: String, of size: Int) -> Wanted {
         guard text.hasPrefix("bytes="), !text.contains(",") else { return .whole }
         let ends = text.dropFirst(6).split(separator: "-", omittingEmptySubsequences: false)

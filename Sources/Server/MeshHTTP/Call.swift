@@ -13,9 +13,9 @@ struct Call: Sendable {
     let request: Request
     let names: [String]
     let access: Access
-    /// Set if the request is for one range of a feed of all partitions.
+    /// The hash range of sites to serve, if the request is one shard's part of a `FleetFeed`.
     var share: SiteRange?
-    /// Set if this partition answers alone although the request is for all sites.
+    /// Set if this shard answers alone although the request is for all sites.
     var omission: Omission?
 
     /// The first variable of the route's template.
@@ -23,7 +23,6 @@ struct Call: Sendable {
     /// The last variable; `{rest*}` is still percent-encoded.
     var last: String { names.last ?? "" }
 
-    /// The parameter `site`.
     var site: String? { request.parameter("site") }
 
     /// The rest of the path as a record key.
@@ -34,7 +33,6 @@ struct Call: Sendable {
         return try .unambiguous(bytes)
     }
 
-    /// The parameter `limit`.
     func limit() throws -> Int? {
         try request.parameter("limit").map { text throws in
             guard let limit = Int(text), RecordReader.pageSizes.contains(limit) else {

@@ -2,7 +2,7 @@
 
 internal import Mesh
 
-/// What the gatekeeper has verified for a connection, and need not verify for its next request.
+/// Caches what `Gatekeeper` has verified on a connection, to speed up its next request.
 final class ConnectionNote: Sendable {
     struct Credential {
         let secret: [UInt8]
@@ -18,7 +18,7 @@ final class ConnectionNote: Sendable {
         (self.authority, self.credential) = (authority, credential)
     }
 
-    /// Nil unless this is the secret that was accepted, and that decision still stands.
+    /// Nil unless this is the secret that was accepted, and that decision is still valid.
     func access(for secret: String) -> Access? {
         guard let credential, credential.secret.count == secret.utf8.count else { return nil }
         // The comparison takes constant time, because a proxy shares connections among clients.

@@ -4,9 +4,9 @@ internal import Mesh
 internal import MeshAPI
 internal import MeshHTTPServer
 
-/// Answers a request with 503 instead of letting it wait for a disk that has failed.
+/// Responds 503 instead of letting a request wait for a disk that has failed.
 ///
-/// It covers the answers that use a reader thread. The store answers the writes in its queue.
+/// It covers the requests that use a reader thread. The store itself fails its queued writes.
 struct DiskGate: Sendable {
     let disk: DiskAccess
 
@@ -41,7 +41,7 @@ struct DiskGate: Sendable {
         }
     }
 
-    /// An unexpected error during a disk fault is that fault, as when an index cannot be written.
+    /// Attributes an unexpected error, such as a failed index write, to a current disk fault.
     private func explained(_ error: any Error) -> any Error {
         let isUnexpected: Bool = Problem(reporting: error).code == ErrorCode.internalError.rawValue
         return isUnexpected ? disk.refusal ?? error : error

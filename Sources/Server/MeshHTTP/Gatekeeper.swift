@@ -7,7 +7,7 @@ internal import MeshReplication
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Decides who a request is from, and turns away what a browser was tricked into sending.
+/// Authenticates requests, applies CORS, and refuses cross-site requests and DNS rebinding.
 struct Gatekeeper: Sendable {
     let tokens: TokenRegistry
     let siteDirectory: SiteDirectory
@@ -23,16 +23,17 @@ struct Gatekeeper: Sendable {
         if let secret = Self.secret(of: request), let access = try identify(secret, in: request) {
             return access
         }
-        // A cookie that counts no more is as none; whoever says that he has a token must have one.
+        // An invalid cookie is ignored, but an invalid `Authorization` header is an error.
         if request.headers.has(.authorization) { throw Problem.unauthorised }
         guard !configuration.loopbackNeedsToken, request.peer.isLoopback, !Self.isForwarded(request)
         else { throw Problem.unauthorised }
         return .local
     }
 
-    /// Whether a decision follows from the request, the settings and an `AccessStamp` alone.
+    /// Whether a decision depends only on the request, the settings and an `AccessValidity`.
     ///
-    /// The origins of the site's servers change without a commit, and so may an invalid cookie.
+    /// The site's origins, and whether an invalid cookie stays invalid, can change without a
+    /// commit.
     func isRepeatable(_ access: Access, for request: Request) -> Bool {
         if case .local = access, Self.secret(of: request) != nil { return false }
         return request.headers[.origin].map { configuration.origins.contains($0) } ?? true
@@ -63,11 +64,10 @@ struct Gatekeeper: Sendable {
         }
     }
 
-    /// The cookie in which a browser keeps a token: no page can read it, and no page of another
-    /// site can have it sent.
+    /// The cookie that holds a token. It is `HttpOnly` and `SameSite=Strict`.
     static let cookie = "mesh_token"
 
-    /// The secret that a request brings, in its field `Authorization` or a cookie.
+    /// The token's secret, from the `Authorization` header or else from the cookie.
     static func secret(of request: Request) -> String? {
         if let header = request.headers[.authorization] {
             let isBearer: Bool =
@@ -79,14 +79,12 @@ struct Gatekeeper: Sendable {
             .map { String($0.dropFirst(cookie.utf8.count + 1)) }
     }
 
-    /// Whether a proxy says that it passes on what another host asked. To this server it comes from
-    /// loopback, but it has to bring a token like the host that it comes from.
+    /// Whether a proxy forwarded the request. It then needs a token even on loopback.
     static func isForwarded(_ request: Request) -> Bool {
         FieldName.ofProxies.contains { request.headers.has($0) }
     }
 
-    /// A name that a foreign page resolves to this host (DNS rebinding) is not one of ours; a page
-    /// of another origin (CSRF) says so in `Origin`.
+    /// Refuses an unknown `Host` (DNS rebinding) and an `Origin` that is not allowed (CSRF).
     func checkHost(_ request: Request) throws {
         let authority = request.authority
         if (request.peer.note as? ConnectionNote)?.authority != authority {
@@ -111,8 +109,8 @@ struct Gatekeeper: Sendable {
         }
     }
 
-    /// A browser does not name the origin of a page that only shows something of ours, as an image,
-    /// a script or a frame. It says where the page is from all the same (Fetch Metadata, W3C).
+    /// Refuses embedding by other origins as an image, script or frame. Browsers send no `Origin`
+    /// for those, but they do send `Sec-Fetch-Site` (W3C Fetch Metadata).
     private func checkSite(_ request: Request) throws {
         guard let site = request.headers[.secFetchSite], try allowedOrigin(request) == nil else {
             return
@@ -127,11 +125,10 @@ struct Gatekeeper: Sendable {
         return String(authority.split(separator: ":").first ?? "").lowercased()
     }
 
-    // MARK: Other origins
+    // MARK: CORS
 
-    /// The origin of the page that asks, where the operator lets its pages use this server, or
-    /// where it is of another server of the site and brings a token, which no browser sends by
-    /// itself.
+    /// The request's origin, if it is allowed. Besides `http.origins`, the site's other servers are
+    /// allowed for public routes and with `Authorization`, which no browser adds by itself.
     private func allowedOrigin(_ request: Request) throws -> String? {
         guard let origin = request.headers[.origin] else { return nil }
         if configuration.origins.contains(origin) { return origin }
@@ -145,7 +142,7 @@ struct Gatekeeper: Sendable {
         return isOfSite ? origin : nil
     }
 
-    /// What tells a browser that a page of another origin may read the answer (CORS).
+    /// The CORS headers of the response.
     func crossOriginFields(_ request: Request) throws -> Fields {
         if configuration.origins.isEmpty, !request.headers.has(.origin) { return [:] }
         guard let origin = try allowedOrigin(request) else { return [.vary: "Origin"] }
@@ -164,7 +161,7 @@ struct Gatekeeper: Sendable {
         return fields
     }
 
-    /// What a browser is told that asks before it sends what a page wants; nil for other requests.
+    /// The headers of the response to a CORS preflight; nil for any other request.
     func preflight(_ request: Request) throws -> Fields? {
         guard !isAdminSocket, request.method == .OPTIONS,
             request.headers[.accessControlRequestMethod] != nil
@@ -178,8 +175,8 @@ struct Gatekeeper: Sendable {
         ]
     }
 
-    /// What keeps an answer from running as a page of this server, or from being shown in one of
-    /// another: an app stores what it likes, and a value of type `text/html` is still only a value.
+    /// These headers keep a response from running as a page of this origin or being embedded in
+    /// another. Clients can store any value, including `text/html`.
     static let answerFields: Fields = [
         .contentSecurityPolicy: "default-src 'none'; frame-ancestors 'none'; sandbox",
         .crossOriginResourcePolicy: "same-origin",

@@ -4,7 +4,7 @@ internal import MeshCore
 internal import MeshHTTPServer
 internal import NIOCore
 
-/// The addresses at which other hosts reach this server and no other.
+/// This server's own API addresses for other hosts, without the site's shared virtual address.
 struct OwnAddresses: Sendable {
     let configuration: APIConfiguration
     /// The site's shared address, which moves between servers.
@@ -31,7 +31,7 @@ struct OwnAddresses: Sendable {
             .filter { Self.isReachable($0) && $0 != shared }
     }
 
-    /// Whether other hosts can use an address as it stands.
+    /// Whether other hosts can use an address, which rules out loopback and link-local IPv6.
     static func isReachable(_ address: String) -> Bool {
         !Connections.isLoopback(address) && address != "localhost"
             && !address.lowercased().hasPrefix("fe80:")

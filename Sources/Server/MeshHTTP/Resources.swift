@@ -53,7 +53,7 @@ final class Resources: Sendable {
             sites: node.knownSites)
     }
 
-    /// The same resources, whose reports come from one survey of the fleet.
+    /// Returns a copy whose reports all use the same snapshot of the fleet's state.
     func sharing(_ fleet: FleetService) -> Resources {
         Resources(
             node: node, configuration: configuration, feeds: feeds, meter: meter, passes: passes,
@@ -61,9 +61,8 @@ final class Resources: Sendable {
             sharedFleet: fleet)
     }
 
-    /// Whether a request may have to go to another partition of the centre.
+    /// Whether a request may have to go to another shard of the centre.
     var isPartitioned: Bool { isPartition || partitions.isDivided }
-    /// Whether `http.legacy` is set.
     var isLegacy: Bool { configuration.isLegacy }
     var sites: KnownSites { node.knownSites }
     var ticket: Ticket { node.certificate.ticket }

@@ -8,9 +8,9 @@ internal import Synchronization
 
 /// Shares expensive reports among the clients that poll them with `max_age`.
 ///
-/// The reports of one round come from one survey of the fleet. A round is reused only for as long
-/// as its cost justifies, so a small site is always current and a large fleet costs the same for
-/// any number of clients. Use it only for responses that do not depend on the caller.
+/// A round is a set of reports built from one snapshot of the fleet's state. It is reused for a
+/// time proportional to its cost, so a small site is always current and a large fleet costs the
+/// same for any number of clients. Use it only for responses that do not depend on the caller.
 final class ResponseCache: Sendable {
     static let secondsMax = 60
     static let maxAge: Parameter = .query(
@@ -18,7 +18,7 @@ final class ResponseCache: Sendable {
         "Accept a response that was built up to this many seconds ago; see the header `Age`.",
         schema: .integer(in: 0...secondsMax))
 
-    /// Building reports takes at most this fraction of the time, if `max_age` allows.
+    /// A round is reused for this multiple of its build time, if `max_age` allows.
     private static let dutyCycle = 200
     private static let entriesMax = 16
 

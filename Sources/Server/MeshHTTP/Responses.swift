@@ -60,7 +60,7 @@ extension Response {
         (body, codedBodies) = (.bytes(bytes), nil)
     }
 
-    /// Puts a text before the one that the header `Mesh-Warning` has.
+    /// Prepends a warning to the header `Mesh-Warning`.
     mutating func addWarning(_ warning: String) {
         // The text may quote another server, and a header holds only visible ASCII.
         let text = String(warning.unicodeScalars.filter { (" "..."~").contains($0) }.prefix(1000))

@@ -5,7 +5,8 @@ internal import MeshAPI
 internal import MeshHTTPServer
 internal import MeshReplication
 
-/// Tells a report at the centre which sites are behind or out of contact.
+/// Finds the sites that are behind or offline, so that a query at the centre can warn that its
+/// result may lack their latest records.
 struct SiteFreshness: Sendable {
     /// The oldest assessment that is used, in seconds.
     private static let maxAge: Int = 5

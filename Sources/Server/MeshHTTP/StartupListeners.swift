@@ -8,7 +8,7 @@ internal import MeshHTTPServer
 internal import MeshTLS
 internal import NIOCore
 
-/// Opens the API's endpoints for a server that has no node yet.
+/// Opens the API's listeners before the store is open, to report why the server is waiting.
 struct StartupListeners: Sendable {
     let configuration: APIConfiguration
     let logger: Logger

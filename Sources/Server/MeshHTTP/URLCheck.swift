@@ -9,9 +9,11 @@ internal import MeshX509
 internal import NIOCore
 internal import NIOPosix
 
-/// Tries the advertised URLs. It resolves no name and connects only to this host's addresses.
+/// Checks periodically that clients can use the advertised URLs, and reports a health issue after
+/// two failures in a row.
 ///
-/// A URL that may lead through a proxy or a forwarded port passes.
+/// It resolves no name and connects only to this host's addresses. A URL that may lead through a
+/// proxy or a forwarded port passes.
 struct URLCheck: Sendable {
     private typealias Failure = (url: String, cause: String)
 
@@ -25,7 +27,7 @@ struct URLCheck: Sendable {
     func run(reportingTo monitor: ClientMonitor) async {
         var hasFailed: Bool = false
         while (try? await Task.sleep(for: .seconds(hasFailed ? 5 : 10))) != nil {
-            // A store or a host that fails here has an issue of its own.
+            // A failure of the store or the host is reported as a separate health issue.
             let failure: Failure? = monitor.isHostFailing ? nil : try? await firstFailure()
             monitor.note(failingURL: hasFailed ? failure : nil)
             hasFailed = failure != nil
@@ -93,7 +95,7 @@ struct URLCheck: Sendable {
         return try !isOwn && isStale(host) ? "not_listening" : nil
     }
 
-    /// Whether an address is on one of this host's networks, where nothing translates it.
+    /// Whether an address that this host lacks is on one of its subnets, so NAT cannot explain it.
     private func isStale(_ host: String) throws -> Bool {
         guard let address = IPAddress(host), OwnAddresses.isReachable(host), host != own.shared,
             !configuration.hosts.contains(host), address.bytes.count == 4

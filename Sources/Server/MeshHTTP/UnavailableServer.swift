@@ -31,7 +31,6 @@ package struct UnavailableServer: Sendable {
     private let configuration: APIConfiguration
     private let logger: Logger
 
-    /// Opens no port yet.
     package init(configuration: APIConfiguration, logger: Logger) {
         (self.configuration, self.logger) = (configuration, logger)
     }

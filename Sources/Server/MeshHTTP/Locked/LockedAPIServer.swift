@@ -3,14 +3,14 @@
 package import Logging
 package import Mesh
 
-/// Serves the status of a locked server, and takes its one-time code.
+/// The API of a locked server, which is one that waits for the key to its encrypted store. It
+/// reports the status and accepts a one-time unlock code.
 package struct LockedAPIServer: Sendable {
     private static let retryInterval: Duration = .seconds(5)
 
     private let lock: ServerLock
     private let listeners: StartupListeners
 
-    /// Opens no port yet.
     package init(lock: ServerLock, configuration: APIConfiguration, logger: Logger) {
         self.lock = lock
         listeners = StartupListeners(configuration: configuration, logger: logger)

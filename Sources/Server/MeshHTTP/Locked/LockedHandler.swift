@@ -6,7 +6,8 @@ internal import MeshHTTPServer
 internal import NIOCore
 internal import NIOHTTP1
 
-/// The routes of a locked server. Its tokens are encrypted, so the code is the only credential.
+/// The routes of a server that waits for the key to its encrypted store. Tokens are in that store,
+/// so the one-time unlock code is the only credential.
 struct LockedHandler: RequestHandler {
     private static let bodyLimit: BodyLimit = BodyLimit(bytes: 4096)
     private static let refusal: Problem = Problem(

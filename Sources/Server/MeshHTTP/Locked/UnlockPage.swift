@@ -5,7 +5,8 @@ internal import MeshBasics
 internal import MeshHTTPServer
 internal import NIOHTTP1
 
-/// The pages on which shop staff unlock a server. They need no script and no other file.
+/// The pages on which shop staff enter the one-time code that unlocks an encrypted server. They
+/// need no script and no other file.
 enum UnlockPage {
     static let path: String = "/unlock"
 

@@ -8,9 +8,9 @@ internal import MeshReplication
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Tells the `ClientMonitor` how the requests of applications end.
+/// Reports applications' requests to the `ClientMonitor`, which detects failing or slow clients.
 struct ClientObserver: Sendable {
-    /// A working application expects these.
+    /// Errors that do not count as failures, because a working application expects them.
     private static let ordinary: Set<ErrorCode?> = [
         .notFound, .unknownContent, .floor, .ambiguous, .preconditionFailed, .cursorGone,
         // These have a health issue of their own.
@@ -60,7 +60,7 @@ struct ClientObserver: Sendable {
         if let code = response.errorCode, Self.ordinary.contains(ErrorCode(rawValue: code)) {
             return nil
         }
-        // An import and a connector skip the entries that a log already has.
+        // Imports and bridge connectors expect `exists` for log entries that they send again.
         if response.errorCode == ErrorCode.exists.rawValue,
             request.headers[.prefer] != nil || request.headers[.writeOrigin] != nil
         {

@@ -5,24 +5,22 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import Synchronization
 
-/// Counts what the API answered, and how soon.
+/// Collects the Prometheus metrics of response status and latency.
 final class RequestMeter: Sendable {
-    /// Ends of the ranges into which times are sorted, in seconds.
+    /// The upper bounds of the latency histogram's buckets, in seconds.
     static let bounds = [0.001, 0.005, 0.025, 0.1, 0.5, 2.5]
 
     struct Counts {
-        /// Answers by the first digit of their status, from 1 to 5.
+        /// Responses by status class, from 1xx to 5xx.
         var classes = [UInt64](repeating: 0, count: 5)
-        /// Answers by their time; the last place is for those beyond all bounds.
+        /// Responses by latency. The last bucket has no upper bound.
         var times = [UInt64](repeating: 0, count: bounds.count + 1)
-        /// The sum of all times, in seconds.
         var seconds = 0.0
     }
 
     private let counts = Mutex(Counts())
     private let cacheHits = Atomic<UInt64>(0)
 
-    /// What was counted since the start.
     var metrics: [Metric] {
         let counts = counts.withLock { $0 }
         let classes = counts.classes.enumerated().map {
@@ -47,7 +45,7 @@ final class RequestMeter: Sendable {
 
     func noteCacheHit() { cacheHits.wrappingAdd(1, ordering: .relaxed) }
 
-    /// An answer begins now to a request whose head came at a moment.
+    /// Records a response that starts now, given the arrival time of its request's head.
     func note(_ status: HTTPResponseStatus, since head: NIODeadline) {
         let (status, seconds) = (Int(status.code), Double((.now() - head).nanoseconds) / 1e9)
         let place = Self.bounds.firstIndex { seconds <= $0 } ?? Self.bounds.count

@@ -6,16 +6,17 @@ internal import MeshCore
 internal import MeshHTTPServer
 internal import MeshTrust
 
-/// Merges what all partitions know of erasures. Each counts only the servers that report to it.
+/// Merges the reports of the centre's shards on erasures, which permanently remove keys from all
+/// servers. Each shard counts only the servers that report to it.
 ///
-/// A missing partition fails the request: its sites must not look erased, or free of matches.
+/// A missing shard fails the request: its sites must not look erased, or free of matches.
 struct ErasureGathering: Sendable {
     let gathering: Gathering
 
     private var partitions: PartitionService { gathering.forwarding.resources.partitions }
     private var erasures: ErasureService { gathering.forwarding.resources.erasures.service }
 
-    /// The items of every partition that is responsible for their scope.
+    /// Collects the shards' items. An item about one site is taken only from that site's owner.
     private func items<View, Item>(
         of parts: [String: View], _ items: (View) -> [Item], scope: (Item) -> String
     ) -> [Item] {
@@ -90,7 +91,7 @@ struct ErasureGathering: Sendable {
                 view.servers? += part.servers ?? []
                 view.connectors? += part.connectors ?? []
             }
-            // A partition that has not received the erasure yet has at least one server to do it.
+            // A shard that has not received the erasure counts as one unconfirmed server.
             if Scope(view.scope).flatMap(erasures.soleSite) == nil {
                 view.holders &+= views.count - parts.count
             }

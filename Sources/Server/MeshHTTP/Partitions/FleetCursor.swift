@@ -4,10 +4,10 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshTrust
 
-/// The cursor of a feed of all partitions: `RANGE=CURSOR` for each range, joined by commas.
+/// The cursor of a `FleetFeed`: a comma-separated `RANGE=CURSOR` for each shard's hash range.
 ///
-/// A cursor vouches for the scopes that its server supplied, and the range decides which those
-/// are. After a split no cursor fits, and the new owners resume from the consumer's frontiers.
+/// A shard's cursor is valid only for the range that it was issued for. After a range is split, its
+/// cursor is dropped, and the new owners resume from the consumer's per-log progress.
 struct FleetCursor: Equatable {
     private var cursors: [SiteRange: String] = [:]
 

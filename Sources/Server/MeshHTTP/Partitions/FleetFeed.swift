@@ -8,9 +8,10 @@ internal import MeshTrust
 internal import NIOCore
 internal import NIOHTTP1
 
-/// The paged feed of all partitions as one: each supplies the scopes of its own range.
+/// Merges the paged change feeds of all shards of the centre. Each shard (partition) supplies the
+/// scopes of its share, which is a hash range of sites.
 struct FleetFeed: Sendable {
-    /// How often an unavailable partition is tried, and the map is compared.
+    /// The interval for retrying an unavailable shard and for checking the shard map for changes.
     private static let retryDelay = Duration.seconds(1)
 
     /// What one range's feed has produced.
@@ -27,7 +28,7 @@ struct FleetFeed: Sendable {
     private let follows: Bool
     private var partitions: PartitionService { forwarding.resources.partitions }
 
-    /// Reads the database.
+    /// Splits the request by range and validates each part, which reads the database.
     init(_ call: Call, forwarding: Forwarding) throws {
         let resources: Resources = forwarding.resources
         let request = try call.request.json(
@@ -49,7 +50,7 @@ struct FleetFeed: Sendable {
         follows = request.follow ?? true
     }
 
-    /// The sum of all backlogs. A part of it would understate a consumer's lag, so none is given.
+    /// Sums the shards' backlogs. It fails if one is missing, so that lag is never understated.
     func backlog() async throws -> Response {
         let (values, missing) = await partitions.gather { partition in
             var parts: [FeedBacklog] = []

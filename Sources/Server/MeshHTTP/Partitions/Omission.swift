@@ -5,18 +5,19 @@ internal import MeshAPI
 internal import MeshHTTPServer
 internal import MeshTrust
 
-/// The sites that a response leaves out, and why.
+/// The sites that a partial response leaves out, because the shards (partitions) of the centre that
+/// own them were unavailable or were not asked.
 struct Omission: Sendable {
     let missing: [MissingRange]
     let reason: String
 
-    /// Nil if every partition responded.
+    /// Nil if every shard responded.
     init?(unavailable missing: [MissingRange]) {
         guard !missing.isEmpty else { return nil }
         (self.missing, reason) = (missing, missing.map(\.message).joined(separator: "; "))
     }
 
-    /// Describes the sites of all partitions but this server's.
+    /// Describes the sites of all shards but this server's.
     init(othersThan partitions: PartitionService) {
         let (map, home): (PartitionMap, String) = (partitions.map, partitions.home)
         missing = map.shares.filter { $0.owner != home }.map { share in

@@ -7,16 +7,18 @@ internal import MeshHTTPServer
 internal import MeshTrust
 internal import NIOHTTP1
 
-/// Sends an admitted request to the partitions that its `Placement` names.
+/// Routes an admitted request among the shards of the centre, as its `Placement` prescribes.
+///
+/// A shard, which the API calls a partition, owns a hash range of sites.
 struct PartitionRouter: Sendable {
-    /// Names the partition that is to answer a request for no single site.
+    /// Names the shard that is to answer a request for no single site.
     private static let selector = FieldName("Mesh-Partition")
 
     let resources: Resources
     private var partitions: PartitionService { resources.partitions }
     private var forwarding: Forwarding { Forwarding(resources: resources) }
 
-    /// A warning if the request selects another partition, and that can have no effect.
+    /// A warning if the request selects another shard, and that can have no effect.
     func warning(about request: Request, to route: Route) -> String? {
         guard let name = request.headers[Self.selector] else { return nil }
         let ticket = resources.ticket
@@ -30,7 +32,7 @@ struct PartitionRouter: Sendable {
         return isHonoured ? nil : HeaderCheck.warning(ignoring: Self.selector.text)
     }
 
-    /// - Returns: nil if this server answers alone. It reads no database before that is decided.
+    /// Returns nil, without reading the database, if this server handles the request alone.
     func answer(_ call: Call, to route: Route) -> Answer? {
         guard resources.isPartitioned, !route.placement.isLocal else { return nil }
         guard partitions.hasMap else {
@@ -42,7 +44,7 @@ struct PartitionRouter: Sendable {
                 return try await routed.response()
             }
         }
-        // A consumer's cursor has parts even after all partitions were merged into this one.
+        // A consumer's cursor has parts even after all shards were merged into this one.
         if case .feed(let make) = route.placement {
             return .later { try await make(try FleetFeed(call, forwarding: forwarding)) }
         }
@@ -140,7 +142,7 @@ struct PartitionRouter: Sendable {
             do { site = try await partitions.directory.locate(subject)?.site } catch let problem
                 as Problem where problem.status == 503 && isDiagnosis
             {
-                // A namespace or an address can be diagnosed without the other partitions.
+                // A namespace or an address can be diagnosed without the other shards.
                 guard let response = try? await diagnose(subject, call) else { throw problem }
                 return response
             }
@@ -153,7 +155,7 @@ struct PartitionRouter: Sendable {
         return try await response(to: call, fromOwnerOf: staysHere ? nil : site)
     }
 
-    /// Diagnoses an address or a namespace. One with a scope for each site spans the partitions.
+    /// Diagnoses an address or a namespace. One with a scope for each site spans the shards.
     private func diagnose(_ subject: String, _ call: Call) async throws -> Response {
         guard Name.isValidNamespace(subject), try partitions.directory.isKnownPerSite(subject)
         else {
@@ -162,10 +164,10 @@ struct PartitionRouter: Sendable {
         return try await Gathering.response(to: call, forwarding) { try await $0.diagnosis() }
     }
 
-    /// The partition that planned a revocation has the lists of commits that it names.
+    /// The shard that planned a revocation has the lists of commits that it names.
     private func revoke(_ call: Call) async throws -> Response {
         if let id = resources.revocations.revocations.subject(of: call.request.body),
-            // A revocation must take effect even if that partition cannot be found or reached. This
+            // A revocation must take effect even if that shard cannot be found or reached. This
             // server then applies it, and reports any failure of its own.
             let server = try? await partitions.directory.locate(id), !server.isCentral,
             let response = try? await response(to: call, fromOwnerOf: server.site)
@@ -191,7 +193,7 @@ struct PartitionRouter: Sendable {
         return try resources.queries.namespaces(ofPosted: call)
     }
 
-    /// This partition's response, marked as such unless all its namespaces are shared.
+    /// This shard's response, marked as such unless all its namespaces are shared.
     private func partial(_ call: Call, _ route: Route) async throws -> Response {
         let namespaces: [String] = try self.namespaces(of: call, route)
         let isPartial: Bool =
@@ -201,7 +203,7 @@ struct PartitionRouter: Sendable {
         do { response = try await forwarding.local(own) } catch let problem as Problem
             where problem.code == ErrorCode.notFound.rawValue
         {
-            // Another partition may have what this one lacks.
+            // Another shard may have what this one lacks.
             response = Response(error: problem)
         }
         if let omission = own.omission { try response.markPartial(omission) }

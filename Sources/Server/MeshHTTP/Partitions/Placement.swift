@@ -2,30 +2,32 @@
 
 internal import MeshHTTPServer
 
-/// Which partitions answer a route. For all but `local`, `replicated` and `feed`, a request that
-/// names a site in its parameter `site` or its body goes to the owner of that site.
+/// Which shards of the centre serve a route. Each shard (partition) owns a hash range of sites.
+///
+/// Except with `local`, `replicated` and `feed`, a request that names a site in its parameter
+/// `site` or in its body goes to the shard that owns that site.
 enum Placement: Sendable {
     /// The default. Without a site, this server, and the router marks the response as partial
-    /// unless every namespace that the request names is held by all partitions.
+    /// unless every namespace that the request names is held by all shards.
     case partial
     /// Like `partial`, but only the handler can tell which namespaces it reads. It must refuse or
     /// mark a result that `Call.omission` affects.
     case checkedByHandler
-    /// This server, because the route is about it alone. Other partitions may not forward it.
+    /// This server, because the route is about it alone. Other shards may not forward it.
     case local
-    /// This server, or a server of the partition that the request selects.
+    /// This server, or a server of the shard that the request selects.
     case selected
-    /// This server, because every partition holds the same. Other partitions may not forward it.
+    /// This server, because every shard holds the same. Other shards may not forward it.
     case replicated
     /// Without a site, this server, for its default site. With the site `*`, like `partial`.
     case site
     /// The owner of the site in the scope that the path names.
     case scope
-    /// The owner of the server that the path names. Every partition knows the central servers, so
+    /// The owner of the server that the path names. Every shard knows the central servers, so
     /// this server answers for those, and one can be revoked while it is down.
     case server
-    /// The owner of the server that the path names, even of a central one, because an inquiry is a
-    /// record of that server's site.
+    /// The owner of the server that the path names, even of a central one. An inquiry is a remote
+    /// diagnostic request, which travels as a record of that server's site.
     case inquiry
     /// Like `inquiry` for `SITE/NAME`. Any other name means a neighbour of this server.
     case inquiryOrNeighbour
@@ -35,10 +37,10 @@ enum Placement: Sendable {
     case revocation
     /// The owner of the site in the scope of the erasure in the body.
     case erasure
-    /// Without a site, all partitions, with their responses merged. The router marks the result
+    /// Without a site, all shards, with their responses merged. The router marks the result
     /// as partial if one of them does not respond.
     case gathered(@Sendable (Gathering) async throws -> Response)
-    /// All partitions, each for its own range of a paged feed.
+    /// All shards, each for its own range of a paged feed.
     case feed(@Sendable (FleetFeed) async throws -> Response)
 
     var isLocal: Bool {

@@ -8,17 +8,16 @@ internal import MeshTrust
 internal import NIOHTTP1
 internal import Synchronization
 
-/// Sends one request to every partition, and merges the responses into one for the whole fleet.
+/// Sends a request to every shard (partition) of the centre and merges the responses. Each shard
+/// owns a hash range of sites.
 struct Gathering: Sendable {
-    /// The responses to one request.
     struct Parts<View: Sendable> {
-        /// This server's.
         let local: View
         let byPartition: [String: View]
         let missing: [MissingRange]
         let map: PartitionMap
 
-        /// The items of all partitions, each from the owner of its site only.
+        /// The items of all shards, each from the owner of its site only.
         func owned<Item>(_ items: (View) -> [Item], site: (Item) -> String) -> [Item] {
             byPartition.sorted { $0.key < $1.key }.flatMap { partition, view in
                 items(view).filter { map.share(of: site($0)).owner == partition }
@@ -42,7 +41,7 @@ struct Gathering: Sendable {
     let forwarding: Forwarding
     private let gaps: Gaps = Gaps()
 
-    /// Runs `merge`, and marks its response as partial if a partition did not respond.
+    /// Runs `merge`, and marks its response as partial if a shard did not respond.
     static func response(
         to call: Call, _ forwarding: Forwarding, merge: (Gathering) async throws -> Response
     ) async throws -> Response {
@@ -54,7 +53,7 @@ struct Gathering: Sendable {
         return response
     }
 
-    /// Asks this server first, so that a bad request fails as it does without partitions.
+    /// Asks this server first, so that a bad request fails as it does without shards.
     func parts<View: Decodable & Sendable>(_ type: View.Type) async throws -> Parts<View> {
         let partitions = forwarding.resources.partitions
         let local: View = try await forwarding.local(call).decoded()
@@ -94,7 +93,7 @@ struct Gathering: Sendable {
         return .json { view.write(to: &$0) }
     }
 
-    /// The gravest cause speaks for the fleet. A partition that does not respond is a cause too.
+    /// Reports the most severe cause that any shard finds. A missing shard is also a cause.
     func diagnosis() async throws -> Response {
         let parts: Parts<WhyView> = try await parts(WhyView.self)
         let views: [WhyView] =
@@ -110,7 +109,7 @@ struct Gathering: Sendable {
         return try .json(view)
     }
 
-    /// Each scope is reported by the partition that a request for its records would reach.
+    /// Each scope is reported by the shard that a request for its records would reach.
     func scopes() async throws -> Response {
         let resources: Resources = forwarding.resources
         guard try resources.partitions.directory.isKnownPerSite(call.name) else {
@@ -147,7 +146,7 @@ struct Gathering: Sendable {
     func content() async throws -> Response {
         let parts = try await parts(ContentView.self)
         var view = parts.local
-        // A channel for a single site exists only in that site's partition.
+        // A channel for a single site exists only in that site's shard.
         for (_, part) in parts.byPartition.sorted(by: { $0.key < $1.key }) {
             let known: Set<String> = Set(view.channels.map(\.channel))
             view.channels += part.channels.filter { !known.contains($0.channel) }
@@ -160,7 +159,7 @@ struct Gathering: Sendable {
             func lines(_ part: ContentView) -> [ServerContentView] {
                 find(part).map { $0.servers + [$0.own] } ?? []
             }
-            // Each partition assesses its own servers.
+            // Each shard assesses its own servers.
             let ofPartitions = parts.byPartition.sorted { $0.key < $1.key }
                 .flatMap { site, part in lines(part).filter { $0.site == site } }
             let ofSites = parts.owned(lines, site: \.site).filter {
@@ -187,7 +186,7 @@ struct Gathering: Sendable {
         return release
     }
 
-    /// A key rotation excludes every server that this list lacks.
+    /// The list must be complete, because a key rotation excludes every server that it lacks.
     func certificates() async throws -> Response {
         let parts = try await parts(AllCertificatesView.self)
         try parts.requireComplete()
@@ -195,7 +194,7 @@ struct Gathering: Sendable {
         return try .json(AllCertificatesView(certificates: Set(all).sorted()))
     }
 
-    /// A server waits for approval at its seed, whichever partition that is.
+    /// A server waits for approval at its seed, whichever shard that is.
     func enrolments() async throws -> Response {
         let parts = try await parts(EnrolmentsView.self)
         var seen: Set<String> = []

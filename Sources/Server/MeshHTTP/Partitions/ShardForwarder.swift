@@ -10,7 +10,8 @@ internal import MeshTrust
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Has another partition answer an admitted request, and answers theirs. See `LinkProtocol`.
+/// Forwards admitted requests between the shards (partitions) of the centre over their peer links,
+/// and serves those that arrive. The article `LinkProtocol` specifies the messages.
 struct Forwarding: Sendable {
     static let topic = "http"
 
@@ -33,7 +34,7 @@ struct Forwarding: Sendable {
     let resources: Resources
     private var partitions: PartitionService { resources.partitions }
 
-    /// The response of one partition, which may be this one. It is never forwarded again.
+    /// The response of one shard, which may be this one. It is never forwarded again.
     func response(to call: Call, from partition: String) async throws -> Response {
         if partition == partitions.home { return try await local(call) }
         let relay = try partitions.open(Self.topic, at: partition)
@@ -74,7 +75,7 @@ struct Forwarding: Sendable {
         try await RouteTable.match(call.request).route.handler.run(resources, call).response()
     }
 
-    /// Answers the request of another partition, which has authenticated the client.
+    /// Answers the request of another shard, which has authenticated the client.
     func serve(_ relay: RelayCall) async throws {
         let head = try JSONDecoder().decode(RequestHead.self, from: Data(try await relay.expect()))
         let body = try await relay.expect()

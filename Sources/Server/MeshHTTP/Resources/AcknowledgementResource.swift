@@ -40,7 +40,7 @@ struct AcknowledgementResource: Sendable {
             durableOn: acknowledgement.servers.map { isLegacy ? $0.name : $0.description })
     }
 
-    /// Where a client can ask again; nil if the level is reached or this server cannot find out.
+    /// The URL to poll; nil if the level is reached or this server cannot track it.
     static func url(of acknowledgement: Acknowledgement) -> String? {
         if acknowledgement.pending.isEmpty { return nil }
         let items = acknowledgement.pending.prefix(positionsMax).map { position in

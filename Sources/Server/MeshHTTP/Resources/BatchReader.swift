@@ -5,11 +5,8 @@ internal import Mesh
 internal import MeshAPI
 internal import MeshCore
 
-/// Reads the body of a batch, once, straight from its bytes into writes.
-///
-/// It is as strict as `StrictJSON`, on which it stands, and takes no member that it does not know.
+/// Parses the JSON body of a batch into writes in one pass. Unknown members are errors.
 struct BatchReader {
-    /// What a batch asks for.
     struct Batch {
         var site: String?
         var writes: [MeshWrite]
@@ -102,7 +99,7 @@ struct BatchReader {
             })
     }
 
-    /// The members of a write as they stand.
+    /// The JSON members of one write, before validation.
     private struct Members {
         var op: String?
         var namespace: String?
@@ -110,7 +107,7 @@ struct BatchReader {
         var contentType: String?
         var body: [UInt8]?
         var bodies = 0
-        /// The type of a value that names none: by how it was given.
+        /// The media type implied by `text`, `base64` or `value`.
         var usualType = ""
         var by: Int64?
         var floor: Int64?
@@ -126,7 +123,7 @@ struct BatchReader {
         }
     }
 
-    /// Members that may be null, which means that they are not there.
+    /// The members for which null means absent.
     private static let optional: Set = [
         "namespace", "content_type", "text", "base64", "if_match", "if_absent",
         "floor", "ttl", "series",

@@ -7,7 +7,7 @@ internal import MeshReplication
 internal import MeshTrust
 internal import NIOHTTP1
 
-/// `/v1/whoami`.
+/// `/v1/whoami`: the caller's identity and permissions.
 struct CallerResource: Sendable {
     let meshName: String
     let ticket: Ticket

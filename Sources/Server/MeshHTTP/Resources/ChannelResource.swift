@@ -9,7 +9,8 @@ internal import MeshReplication
 internal import MeshTrust
 internal import NIOHTTP1
 
-/// `/v1/content`: the state of channels and their rollouts, rollback and verification.
+/// `/v1/content`: rollout status, rollback and verification of channels. A channel is a named
+/// series of releases of published files.
 struct ChannelResource {
     let content: ContentService
     let fleet: FleetService

@@ -58,7 +58,7 @@ enum ConsoleResource {
         return Response(status: .notModified, headers: response.headers)
     }
 
-    /// FNV-1a, which is the same on every server of a release.
+    /// FNV-1a, so that all servers of one version produce the same tag.
     private static func entityTag(of bytes: [UInt8]) -> String {
         let hash = bytes.reduce(0xcbf2_9ce4_8422_2325 as UInt64) {
             ($0 ^ UInt64($1)) &* 0x100_0000_01b3

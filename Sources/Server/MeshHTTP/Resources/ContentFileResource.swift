@@ -16,9 +16,9 @@ internal import NIOHTTP1
 struct ContentFileResource {
     let content: ContentService
 
-    /// Looks the file up in what is served, and answers conditions and ranges (RFC 9110, §13, §14).
+    /// Serves a file, with conditional and range requests (RFC 9110, §13 and §14).
     ///
-    /// The answer is immediate unless the file has to be verified first.
+    /// The response is immediate unless the file has to be verified first.
     func get(_ request: Request) throws -> Answer {
         let path = request.path
         guard let decoded = path.percentDecoded, !decoded.utf8.contains(0) else {
@@ -34,7 +34,7 @@ struct ContentFileResource {
         }
         let name = parts.count == 2 ? String(parts[1]) : ""
         let isFolder = name.isEmpty || name.hasSuffix("/")
-        // Links relative to a folder's page want the slash.
+        // Relative links in a folder's index page need the trailing slash.
         if parts.count < 2 || (!isFolder && channel.active.file(name + "/index.html") != nil) {
             let query = request.query.isEmpty ? "" : "?\(request.query)"
             return .now(
@@ -42,7 +42,7 @@ struct ContentFileResource {
         }
         let hash = request.query.isEmpty ? nil : request.parameter("hash")
         let (release, found) = try Self.find(name, isFolder: isFolder, hash: hash, in: channel)
-        // Kept for good is the file that was named, not what was published as its shorter form.
+        // A URL with a hash is cached as immutable, so it never gets a precompressed variant.
         let isNamed = hash == found.etag
         let chosen =
             isNamed
@@ -111,11 +111,10 @@ struct ContentFileResource {
         FileMediaType.of(path) == nil ? release.file(FallbackPage.path) : nil
     }
 
-    /// Endings of files that hold another one in a shorter form, with the names of their codings.
+    /// The content codings and file suffixes of precompressed variants, in order of preference.
     private static let codings = [("br", ".br"), ("zstd", ".zst"), ("gzip", ".gz")]
 
-    /// The file, or one beside it that was published as its shorter form, where the client takes
-    /// that.
+    /// Selects a precompressed variant that the client accepts, or else the file itself.
     private static func variant(
         of file: ServedRelease.File, in release: ServedRelease, for request: Request
     ) -> (file: ServedRelease.File, coding: String?, mayDiffer: Bool) {
@@ -146,7 +145,7 @@ private struct FileReply: Sendable {
         if range.count <= VerifiedFile.pieceBytes {
             response.body = .bytes(ByteBuffer(bytes: try opened.read(range)))
         } else {
-            // Damage that appears now closes the connection short of the announced length.
+            // If corruption is found now, the connection closes short of the announced length.
             response.body = .stream { writer in
                 var buffer = ByteBuffer()
                 try await opened.read(range) { piece in

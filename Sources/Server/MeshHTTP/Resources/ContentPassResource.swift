@@ -6,7 +6,8 @@ internal import MeshHTTPServer
 internal import MeshReplication
 internal import NIOHTTP1
 
-/// Issues content passes at `/v1/content/pass`, and accepts them under `/content/`.
+/// Issues passes at `/v1/content/pass`, and accepts them under `/content/`. A pass is a short-lived
+/// secret with which a browser can open published pages, but not use the API.
 struct ContentPassResource {
     private struct View: Encodable {
         let v: Int = meshAPIVersion

@@ -6,7 +6,8 @@ internal import MeshHTTPServer
 internal import NIOCore
 internal import NIOHTTP1
 
-/// The records that a revocation or a fork has discarded.
+/// Exports the records that were discarded because their author was revoked, or had signed two
+/// different commits for one sequence number (a fork).
 enum DiscardResource {
     static let routes: [Route] = [
         Route(

@@ -6,7 +6,8 @@ internal import MeshHTTPServer
 internal import MeshReplication
 internal import NIOHTTP1
 
-/// Erasures and their previews. Keys travel only in bodies, which nothing logs.
+/// Erasures, which permanently remove keys from all servers, and their previews. Keys travel only
+/// in request and response bodies, which are never logged.
 struct ErasureResource: Sendable {
     let service: ErasureService
 

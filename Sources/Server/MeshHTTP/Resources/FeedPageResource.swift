@@ -74,7 +74,8 @@ private struct PageSender {
         if nextRead > .now { try await Task.sleep(until: nextRead) }
         while true {
             let (events, isCaughtUp) = try pager.next()
-            // Progress alone can wait, so a client that stores it in the mesh causes no cycle.
+            // A page without events waits for the next heartbeat. Otherwise a client that stores
+            // its progress in the mesh would trigger a new page with every write.
             let isQuiet = lastCaughtUp.map { .now - $0 < ChangeHub.heartbeat } ?? false
             if !events.isEmpty || !isCaughtUp || !isQuiet {
                 var json = JSONWriter()

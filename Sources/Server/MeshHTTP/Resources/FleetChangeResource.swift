@@ -6,7 +6,7 @@ internal import MeshHTTPServer
 internal import MeshTrust
 internal import NIOHTTP1
 
-/// `/v1/fleet-changes`.
+/// `/v1/fleet-changes`: signed changes to the groups and seed addresses of servers.
 struct FleetChangeResource: Sendable {
     let registry: FleetRegistry
 

@@ -7,7 +7,8 @@ internal import MeshReplication
 internal import MeshTrust
 internal import NIOHTTP1
 
-/// The routes of incidents.
+/// `/v1/incidents`: events that may have lost or duplicated data, such as a rolled-back or cloned
+/// server. Each is a health issue until an operator acknowledges it.
 enum IncidentResource {
     static let routes: [Route] = [
         Route(

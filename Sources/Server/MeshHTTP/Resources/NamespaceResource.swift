@@ -31,7 +31,7 @@ struct NamespaceResource: Sendable {
         return response
     }
 
-    /// The first line repeats the marks, because a saved export has no headers.
+    /// The first line repeats the warnings, because a saved export has no headers.
     func export(_ call: Call) async throws -> Response {
         let stale: StaleSites = try await freshness.staleSites(of: [call.name], as: call.access)
         var notes: [String: String] = [:]

@@ -6,7 +6,7 @@ internal import MeshHTTPServer
 internal import MeshReplication
 internal import NIOHTTP1
 
-/// The rights to bounded counters.
+/// `/v1/rights`: a server's rights are the share of a bounded counter that it may subtract.
 struct RightsResource: Sendable {
     let service: RightsService
     let remote: RemoteRights

@@ -66,7 +66,8 @@ struct SQLResource: Sendable {
         return response
     }
 
-    /// A sum over some of the sites looks like one over all, and CSV has no place for a mark.
+    /// Refuses SQL over per-site namespaces on one shard. A sum over some sites would look like the
+    /// total, and CSV cannot carry a warning.
     private func refusePerSite(_ namespaces: Set<String>, because omission: Omission) throws {
         guard let name = try namespaces.sorted().first(where: directory.isPerSite) else { return }
         throw Problem(

@@ -7,7 +7,7 @@ internal import MeshQuery
 internal import NIOCore
 internal import NIOHTTP1
 
-/// `/v1/schemas`.
+/// `/v1/schemas`: the JSON Schema that a namespace's values must match.
 struct SchemaResource: Sendable {
     let schemas: Schemas
 
@@ -52,58 +52,5 @@ extension SchemaResource {
             permission: .adminSocket, placement: .replicated,
             responses: [.done],
             handler: .task { try await $0.schemas.delete($1) }),
-    ]
-}
-
-/// `/v1/indexes`.
-struct IndexResource: Sendable {
-    let indexes: Indexes
-
-    func list(_ call: Call) throws -> Response {
-        try .json(IndexesView(indexes: try indexes.all(as: call.access)))
-    }
-
-    func get(_ call: Call) throws -> Response {
-        try .json(try indexes.inspect(call.name, as: call.access))
-    }
-
-    func put(_ call: Call) async throws -> Response {
-        try await indexes.define(call.request.body, for: call.name)
-        return try list(call)
-    }
-
-    func delete(_ call: Call) async throws -> Response {
-        try await indexes.remove(of: call.name)
-        return Response(status: .noContent)
-    }
-}
-
-extension IndexResource {
-    static let routes: [Route] = [
-        Route(
-            .GET, "/v1/indexes",
-            summary: "List index definitions.",
-            permission: .authenticated, placement: .replicated,
-            responses: [.ok()],
-            handler: .task { try $0.indexes.list($1) }),
-        Route(
-            .GET, "/v1/indexes/\(.namespace)",
-            summary: "Get an index, with warnings about stored values.",
-            permission: .authenticated,
-            responses: [.ok()],
-            handler: .task { try $0.indexes.get($1) }),
-        Route(
-            .PUT, "/v1/indexes/\(.namespace)",
-            summary: "Create or replace the index of a namespace.",
-            permission: .adminSocket, placement: .replicated,
-            body: .json(QuerySchemas.index),
-            responses: [.json(200, "The index is defined.")],
-            handler: .task { try await $0.indexes.put($1) }),
-        Route(
-            .DELETE, "/v1/indexes/\(.namespace)",
-            summary: "Remove the index of a namespace.",
-            permission: .adminSocket, placement: .replicated,
-            responses: [.done],
-            handler: .task { try await $0.indexes.delete($1) }),
     ]
 }

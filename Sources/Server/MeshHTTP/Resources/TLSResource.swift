@@ -49,7 +49,7 @@ struct TLSResource: Sendable {
         return site
     }
 
-    /// The merged page ends where the shortest partition's page ends.
+    /// The merged page ends where the shortest shard's page ends.
     private static func merge(_ gathering: Gathering) async throws -> Response {
         let parts = try await gathering.parts(TLSCertificatesView.self)
         let next: String? = parts.byPartition.values.compactMap(\.next).min()

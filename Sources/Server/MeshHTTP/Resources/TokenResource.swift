@@ -5,9 +5,9 @@ internal import MeshAPI
 internal import MeshHTTPServer
 internal import NIOHTTP1
 
-/// `/v1/tokens`, and `/v1/session`, which keeps a token in a browser's cookie.
+/// `/v1/tokens` manages API tokens, and `/v1/session` stores one in a browser's cookie.
 struct TokenResource: Sendable {
-    /// Browsers keep no cookie longer.
+    /// The longest lifetime that browsers allow a cookie.
     private static let sessionSeconds: UInt64 = 400 * 86_400
 
     let tokens: TokenRegistry

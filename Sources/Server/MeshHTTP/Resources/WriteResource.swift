@@ -14,7 +14,6 @@ final class WriteResource: Sendable {
     let files: FileService
     let acknowledgements: AcknowledgementResource
     let sites: KnownSites
-    /// Whether `http.legacy` is set.
     var isLegacy: Bool { acknowledgements.isLegacy }
 
     init(

@@ -6,9 +6,9 @@ internal import NIOHTTP1
 
 /// Ensures that no header with a meaning in this API is ignored silently.
 ///
-/// A route honours the headers among its parameters. A condition that a change would ignore is
-/// refused. The others only get a warning, because HTTP lets a server ignore them, and browsers and
-/// released clients send them unasked.
+/// A route supports the headers that it declares as parameters. An unsupported precondition on a
+/// write is an error. Other unsupported headers only cause a warning, because HTTP lets a server
+/// ignore them, and browsers and released clients send them routinely.
 enum HeaderCheck {
     /// `Audit` and `PartitionRouter` honour these headers for all routes.
     private static let universal: [FieldName] = [

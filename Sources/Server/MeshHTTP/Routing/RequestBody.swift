@@ -29,7 +29,7 @@ struct RequestBody: Sendable {
 }
 
 extension BodyLimit {
-    /// A document that is signed elsewhere, or what an operator sends. Clients rely on this size.
+    /// The default, for signed documents and operators' requests. Clients rely on this size.
     static let document = Self(bytes: 573_448)
     /// A root document with its retained-signature list.
     static let root = Self(bytes: RootDocument.carriedBytesMax)

@@ -7,7 +7,7 @@ internal import MeshReplication
 internal import MeshTrust
 internal import NIOHTTP1
 
-/// One operation of the API: its path, access rule, partition placement, description and handler.
+/// One operation of the API: its path, access rule, shard placement, description and handler.
 ///
 /// Each resource declares its routes. A request is matched before its body arrives, so an unknown
 /// path, method or parameter is refused at once, and in the same way for every route.
@@ -22,7 +22,7 @@ final class Route: Sendable {
         case reads(String)
         /// A client that may write this system namespace.
         case writes(String)
-        /// The admin socket, or a token with this right to `_operator`.
+        /// The admin socket, or a token with this permission on `_operator`.
         case operatorGrant(AppGrant.Right)
         case adminSocket
 

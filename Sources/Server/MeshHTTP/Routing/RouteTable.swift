@@ -8,7 +8,6 @@ internal import NIOHTTP1
 enum RouteTable {
     struct Match: Sendable {
         let route: Route
-        /// The values of the path's variables.
         let names: [String]
     }
 

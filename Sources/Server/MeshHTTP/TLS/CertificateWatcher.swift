@@ -5,7 +5,7 @@ internal import Mesh
 internal import MeshTLS
 internal import MeshX509
 
-/// Publishes the API's certificate to the mesh, takes its renewals, and reports its expiry.
+/// Publishes the API's certificate to the mesh, applies its renewals, and reports its expiry.
 struct CertificateWatcher: Sendable {
     private static let interval: Duration = .seconds(5)
 

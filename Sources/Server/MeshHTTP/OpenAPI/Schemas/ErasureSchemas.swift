@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The schemas of erasures and their previews.
+/// The schemas of erasures, which permanently remove keys from all servers, and of their previews.
 enum ErasureSchemas {
     static let selection: Schema = .named(
         "ErasureSelection",

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The schemas of `/v1/pairings` and `/v1/pair`.
+/// The schemas of `/v1/pairings` and `/v1/pair`, which sign a phone in to the console.
 enum PairingSchemas {
     static let request: Schema = .object(
         [

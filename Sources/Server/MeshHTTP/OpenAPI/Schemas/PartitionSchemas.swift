@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The schemas of `/v1/partitions` and of partial responses.
+/// The schemas of `/v1/partitions` and of partial responses. In the API, a partition is a shard of
+/// the centre, which serves a hash range of sites.
 enum PartitionSchemas {
     /// The member `missing` of a response that can be partial.
     static let missing: Schema = {
