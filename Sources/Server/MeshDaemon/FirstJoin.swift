@@ -7,7 +7,8 @@ import MeshIdentity
 import MeshSetup
 import MeshTrust
 
-/// The setting `join.ticket`: enrols a server at its first start, as a container needs.
+/// Implements `join.ticket`, with which a container joins the mesh at its first start. A ticket is
+/// a signed file that authorises a new server.
 enum FirstJoin {
     private static let ticketBytesMax: Int = 131_072
 

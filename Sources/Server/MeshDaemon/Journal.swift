@@ -5,15 +5,15 @@ import Glibc
 import Logging
 import MeshCore
 
-/// systemd's journal, where standard error leads there: each line with its fields, so that
-/// `journalctl MESH_CODE=disk_failed` finds it.
+/// Writes structured entries to systemd's journal, so that a filter such as `journalctl
+/// MESH_CODE=disk_failed` finds them.
 ///
 /// Source: systemd, "Native Journal Protocol"; systemd.exec(5), `$JOURNAL_STREAM`.
 struct Journal: Sendable {
     private static let path = "/run/systemd/journal/socket"
     private let socket: Int32
 
-    /// - Returns: nil where standard error leads elsewhere.
+    /// Returns nil unless standard error is connected to the journal.
     init?() {
         var file = stat()
         guard let stream = ProcessInfo.processInfo.environment["JOURNAL_STREAM"],
@@ -24,7 +24,7 @@ struct Journal: Sendable {
         guard socket >= 0 else { return nil }
     }
 
-    /// - Returns: whether the journal has it.
+    /// Returns whether the entry was sent.
     func write(
         _ message: String, _ level: Logger.Level, code: String,
         fields: [(key: String, value: String)]
@@ -51,11 +51,9 @@ struct Journal: Sendable {
     }
 }
 
-/// Texts to a socket with a path, as those of systemd.
+/// Sends datagrams to Unix sockets, such as those of systemd.
 enum Datagram {
-    /// - Parameter path: a leading `@` names the abstract space, whose names begin with a zero
-    ///   byte.
-    /// - Returns: whether it was taken.
+    /// Returns whether the text was sent. A leading `@` in the path selects an abstract socket.
     @discardableResult
     static func send(_ text: String, to path: String, by socket: Int32) -> Bool {
         var address = sockaddr_un()

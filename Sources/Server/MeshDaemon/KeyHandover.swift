@@ -4,14 +4,14 @@ import FoundationEssentials
 import Glibc
 import Mesh
 
-/// Hands the key of sealed records to the process that takes this one's place, in a pipe: its bytes
-/// lie in the kernel's memory, which is never swapped out.
+/// Passes the store's encryption key across the `exec` of a restart. It uses a pipe, whose buffer
+/// is kernel memory and is never swapped out.
 enum KeyHandover {
-    /// No setting, so it does not begin as those do.
+    /// This name avoids the prefix `MESH_`, which is reserved for settings.
     private static let variable = "HOLDFAST_KEY_DESCRIPTOR"
     private static let byteCount = 32
 
-    /// Puts the key where `execv` carries it.
+    /// Writes the key to a pipe that the new process inherits.
     static func leave(_ key: UnlockedKey) {
         var ends: [CInt] = [-1, -1]
         guard pipe(&ends) == 0 else { return }
@@ -21,7 +21,7 @@ enum KeyHandover {
         setenv(variable, "\(ends[0])", 1)
     }
 
-    /// Takes what the process before has left; nil where there was none, or it left nothing.
+    /// Reads the key that the previous process left, if any.
     static func take() -> UnlockedKey? {
         guard let text = ProcessInfo.processInfo.environment[variable] else { return nil }
         unsetenv(variable)

@@ -7,12 +7,12 @@ import MeshCore
 import MeshProcess
 import Synchronization
 
-/// From which level on lines are written: one for all, and others for some parts.
+/// The minimum log level, with overrides for individual subsystems.
 struct LogLevels: Sendable {
     var general: Logger.Level
     var ofParts: [LogCode.Part: Logger.Level]
 
-    /// The least of all: what is below it is not even put together.
+    /// The lowest configured level. Messages below it are not even formatted.
     var least: Logger.Level { ofParts.values.reduce(general, min) }
 
     func lets(_ level: Logger.Level, of code: LogCode?) -> Bool {
@@ -20,7 +20,7 @@ struct LogLevels: Sendable {
     }
 }
 
-/// One line an event on standard error, as text or JSON, or an entry of systemd's journal.
+/// Logs each event to systemd's journal, or else as one line of text or JSON on standard error.
 struct LineLogHandler: LogHandler {
     var logLevel: Logger.Level
     var metadata: Logger.Metadata = [:]
@@ -43,7 +43,7 @@ struct LineLogHandler: LogHandler {
     func log(event: LogEvent) {
         var fields = metadata.merging(event.metadata ?? [:]) { _, new in new }
             .mapValues { "\($0)" }
-        // Libraries' own lines have no code.
+        // Messages from libraries have no code.
         let name = fields.removeValue(forKey: LogCode.field) ?? "other"
         guard levels.lets(event.level, of: LogCode(rawValue: name)) else { return }
         guard let leftOut = LogRate.admit(name, event.level) else { return }
@@ -51,7 +51,7 @@ struct LineLogHandler: LogHandler {
         let sorted = fields.sorted { $0.key < $1.key }
         let line = text(event, name, fields: sorted)
         LogTail.add(line)
-        // 'journalctl' shows the message alone.
+        // `journalctl` shows only the message by default, so the fields are repeated in it.
         let words = sorted.reduce("\(event.message)") { $0 + " \($1.key)=\($1.value)" }
         LogWriter.submit { [journal, level = event.level] in
             if journal?.write(words, level, code: name, fields: sorted) != true {
@@ -80,7 +80,7 @@ struct LineLogHandler: LogHandler {
     }
 }
 
-/// Lets a line that comes again and again fill no disk: of each code so many a minute are written.
+/// Limits the lines per minute of each log code, so that a repeating event cannot fill the disk.
 enum LogRate {
     private struct Minute {
         var number: Int64
@@ -91,10 +91,9 @@ enum LogRate {
     private static let linesPerMinute = 30
     private static let minutes = Mutex<[String: Minute]>([:])
 
-    /// - Returns: how many lines of the code were left out since the last one; nil where this one
-    ///   is too.
+    /// Returns nil to suppress this line, or else how many were suppressed since the last one.
     static func admit(_ code: String, _ level: Logger.Level) -> Int? {
-        // Who wants to see everything does.
+        // Debug and trace output is never limited.
         if level < .info { return 0 }
         // An audit trail must have no gaps.
         if code == LogCode.operatorAction.rawValue { return 0 }
@@ -116,7 +115,7 @@ enum LogRate {
     }
 }
 
-/// The last lines of the log, for an operator who asks from afar.
+/// Keeps the last lines of the log for remote diagnostics.
 enum LogTail {
     private static let countMax = 500
     private static let lines = Mutex<[String]>([])

@@ -16,7 +16,8 @@ import MeshStore
     do { try await Meshd.parse().run(postgres: postgres) } catch { Meshd.exit(withError: error) }
 }
 
-/// The command line of the server.
+/// The command line of the server. It reads the `Settings`, and then runs a `ServerProcess`, a
+/// `StartCheck` for `--check`, or a `DevMesh` for `--dev`.
 struct Meshd: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "meshd", abstract: "Run a Holdfast server.",
@@ -112,7 +113,7 @@ struct Meshd: ParsableCommand {
             remarks.forEach(report)
         } catch {
             report("\(error)")
-            // A service manager need not try again before somebody has done something.
+            // The codes 64 and 78 tell a service manager that restarting will not help.
             throw ExitCode(error is SettingsError ? 64 : needsJoin ? 78 : 1)
         }
     }
@@ -130,7 +131,7 @@ struct Meshd: ParsableCommand {
         Allocator.configure()
         MemoryDumps.forbid()
         if ServerProcess.isReloadable { signal(SIGHUP, SIG_IGN) }
-        // New files are the owner's alone.
+        // Make new files private to their owner.
         umask(0o077)
         try ChildProcess.followParent()
     }

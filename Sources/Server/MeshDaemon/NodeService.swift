@@ -3,7 +3,7 @@
 import Mesh
 import MeshHTTP
 
-/// The node and its API as one service: either's end is the end of both.
+/// Runs the node and its API together. Both stop when either ends or a shutdown signal arrives.
 struct NodeService {
     let node: MeshNode
     let api: APIServer
@@ -17,7 +17,7 @@ struct NodeService {
             tasks.addTask { try await node.run { _ in await readiness.reach() } }
             tasks.addTask { [endRequests] in for await _ in endRequests {} }
             defer { tasks.cancelAll() }
-            // The node ends last, so that what was acknowledged is on disk.
+            // Wait for every task, including the node, so that acknowledged writes are on disk.
             do { try await tasks.next() } catch is CancellationError {}
             tasks.cancelAll()
             while true {
@@ -29,7 +29,7 @@ struct NodeService {
     }
 }
 
-/// Counts the endpoints that are open, and says so once when all are.
+/// Calls `announce` once all expected listeners are open.
 actor Readiness {
     private var missing: Int
     private let announce: @Sendable () -> Void

@@ -3,9 +3,9 @@
 import FoundationEssentials
 import Glibc
 
-/// The sockets and epoll instances of this process at one moment.
+/// A snapshot of this process's sockets and epoll instances, for closing them on a restart.
 struct OpenSockets {
-    /// The name of a socket includes its inode, which tells it from a later one with its number.
+    /// The `/proc` name of each descriptor. It includes the inode, which reveals a reused number.
     private var names: [CInt: String] = [:]
 
     init() throws {

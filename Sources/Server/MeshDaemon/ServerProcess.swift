@@ -25,13 +25,13 @@ struct ServerProcess {
         LoggingSystem.bootstrap { _ in LineLogHandler(levels, isJSON: isJSON, journal: journal) }
         defer { LogWriter.flush() }
         raiseFileLimit()
-        // Until the services handle signals. PID 1 of a container ignores one without a handler,
-        // and a locked server may wait here for days.
+        // Install a provisional handler. PID 1 of a container ignores signals that have none, and a
+        // server may wait here for its encryption key for days.
         EndRequests.exitImmediately()
         if let ticket = settings.joinTicket {
             try FirstJoin.joinIfNew(settings.mesh.directory, ticket: ticket)
         }
-        // Before the identity is read: its files give no useful error in an older format.
+        // Check the format first, because identity files of an older one give no useful error.
         try settings.mesh.directory.checkDatabase()
         let claim = ServerClaim(
             directory: settings.mesh.dataDirectory, ports: Listener.all(in: settings).map(\.port))
@@ -39,7 +39,7 @@ struct ServerProcess {
         try await serve(ready: ready)
     }
 
-    /// Links, apps and files share the descriptors; the usual 1,024 are not the system's own limit.
+    /// Raises the soft descriptor limit, usually 1,024, which links, clients and files share.
     private func raiseFileLimit() {
         var limit = rlimit()
         guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return }
@@ -93,7 +93,7 @@ struct ServerProcess {
         if node.wantsToBeginAnew { Self.beginAnew(with: node.key, keeping: inherited) }
     }
 
-    /// Has the node begin anew when it is told to, unless the settings have become wrong.
+    /// Restarts the node on each SIGHUP, unless the new settings are invalid.
     private static func hearReloads(
         of node: MeshNode, _ logger: Logger, _ source: SettingsSource
     ) async {
@@ -110,7 +110,8 @@ struct ServerProcess {
         }
     }
 
-    /// Becomes a new process under the same number: whatever judged by the old keys is gone.
+    /// Re-executes the program under the same process ID, which drops all state that was validated
+    /// with the old keys.
     private static func beginAnew(
         with key: UnlockedKey?, keeping inherited: Result<OpenSockets, any Error>
     ) {

@@ -6,7 +6,7 @@ import Synchronization
 
 /// The service manager that started this process, if one did (sd_notify(3)).
 package enum Supervisor {
-    /// Covers two attempts to dial a keeper, which are ten seconds apart.
+    /// Covers two attempts, ten seconds apart, to reach the server that escrows the key.
     private static let unlockGrace = Duration.seconds(15)
     /// The watchdog is fed during this many of its own periods of a stalled disk. A restart cures
     /// few stalls, and it stops the content that is still served.
@@ -16,7 +16,6 @@ package enum Supervisor {
         AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
     private static let whileLocked = Mutex<Task<Void, Never>?>(nil)
 
-    /// Tells it that the node serves.
     static func tellReady() { tell("READY=1\nSTATUS=") }
 
     /// Reports that the node waits for its key or its lease, which may take indefinitely.
@@ -37,7 +36,7 @@ package enum Supervisor {
 
     /// Feeds the watchdog while the node responds and its disk has not hung for long.
     ///
-    /// - Parameter ask: returns how long the disk has been stalled, once the engine has responded.
+    /// - Parameter probe: waits for the engine, and returns how long the disk has been stalled.
     static func watch(_ ask: @escaping @Sendable () async -> Duration) -> Task<Void, Never>? {
         whileLocked.withLock { $0.take()?.cancel() }
         guard watchdogPeriod != nil else { return nil }

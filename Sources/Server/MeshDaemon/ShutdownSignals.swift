@@ -15,10 +15,8 @@ package enum EndRequests {
     /// The end of the pipe through which the handler wakes the waiting thread.
     private static let wakeUp = Atomic<Int32>(-1)
 
-    /// Whether a signal has arrived since `listen`.
     static var hasCome: Bool { received.load(ordering: .sequentiallyConsistent) }
 
-    /// Makes the signals end the process at once.
     package static func exitImmediately() {
         for number in signals { signal(number) { _ in _exit(0) } }
     }

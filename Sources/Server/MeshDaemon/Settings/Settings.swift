@@ -5,7 +5,7 @@ import Mesh
 import MeshCore
 import MeshHTTP
 
-/// Why the configuration was refused: what, and in which file and line.
+/// An invalid configuration. The message names the file and line, if there is one.
 struct SettingsError: Error, CustomStringConvertible {
     let description: String
 }

@@ -18,7 +18,6 @@ struct ShopAssets: Sendable {
         /// The ID of an outline in `picture.svg`.
         let shape: String
 
-        /// The key of the product's record.
         var key: String { "\(shape)-\(colour.lowercased())" }
         /// The path of the product's picture in the release.
         var picture: String { "pictures/\(key).svg" }
@@ -26,7 +25,6 @@ struct ShopAssets: Sendable {
 
     let products: [Product]
 
-    /// Decodes the embedded product list.
     init() throws {
         products = try JSONDecoder().decode(
             [Product].self, from: Data(Self.source("products.json")))
