@@ -11,7 +11,7 @@ import Testing
         "%ff",
         "%C3%A9%2f+", "%ED%A0%80",
     ])
-    func `treat text as it does`(text: String) {
+    func `trim and percent-encode text like Foundation`(text: String) {
         #expect(text.stripped == text.trimmingCharacters(in: .whitespacesAndNewlines))
         #expect(text.percentDecoded == text.removingPercentEncoding)
         let unreserved = CharacterSet.urlQueryAllowed.subtracting(
@@ -22,11 +22,11 @@ import Testing
     }
 
     @Test(arguments: [0, 0.25, 9.96, 1e300, -1.5])
-    func `round as it does`(number: Double) {
+    func `round numbers like Foundation`(number: Double) {
         #expect(number.fixed(places: 1) == String(format: "%.1f", number))
     }
 
-    @Test func `accept only minutes of the calendar`() {
+    @Test func `accept only valid dates and times`() {
         #expect(LocalMinute.isValid("2028-02-29T23:59"))
         for text in [
             "2027-02-29T06:00", "2027-1-01T06:00", "2027-01-01T06:60", "2027:01-01T06:00", "",

@@ -4,7 +4,7 @@
 import Synchronization
 import Testing
 
-/// Notes whose connections were ended.
+/// Records the hosts whose connections were evicted.
 private final class Gone: Sendable {
     private let names = Mutex<[String]>([])
     var all: [String] { names.withLock { $0 } }
@@ -12,7 +12,7 @@ private final class Gone: Sendable {
     func note(_ name: String) { names.withLock { $0.append(name) } }
 }
 
-@Suite struct `Connections of the API` {
+@Suite struct `The connection limiter` {
     private let gone = Gone()
 
     private func connections(known: Int = 8, strangers: Int = 4) -> Connections {
@@ -28,10 +28,9 @@ private final class Gone: Sendable {
         }
     }
 
-    /// Stands for a channel.
     private final class One {}
 
-    @Test func `of an app that shows its token stay, however many strangers come`() {
+    @Test func `keeps authenticated connections during a flood of unauthenticated ones`() {
         let connections = connections()
         let app = One()
         #expect(enter(connections, app, 1))
@@ -40,16 +39,16 @@ private final class Gone: Sendable {
         for (number, one) in strangers.enumerated() { #expect(enter(connections, one, number + 2)) }
         #expect(gone.all.count == 994)
         #expect(!gone.all.contains("1"))
-        // Another app gets in as well, though all places of strangers are taken.
+        // Another app gets in although the unauthenticated pool is full.
         let late = One()
         #expect(enter(connections, late, 1000))
         #expect(connections.greet(ObjectIdentifier(late)))
         #expect(!gone.all.contains("1000"))
-        // What had to make way has no say any more.
+        // An evicted connection cannot authenticate any more.
         #expect(!connections.greet(ObjectIdentifier(strangers[0])))
     }
 
-    @Test func `make way on the host that has most of them`() {
+    @Test func `evicts from the host with the most connections`() {
         let connections = connections()
         let all = (0..<6).map { _ in One() }
         #expect(enter(connections, all[0], 1))
@@ -59,7 +58,7 @@ private final class Gone: Sendable {
         #expect(!connections.greet(ObjectIdentifier(all[1])))
     }
 
-    @Test func `have room again once they have ended`() {
+    @Test func `frees the quota of a closed connection`() {
         let connections = connections()
         for _ in 1...100 {
             let one = One()
@@ -68,20 +67,20 @@ private final class Gone: Sendable {
             #expect(connections.greet(ObjectIdentifier(one)))
             connections.leave(ObjectIdentifier(one))
         }
-        // One host has half of what there is for those who are known.
+        // One host gets at most half of the quota of 8.
         let all = (1...5).map { _ in One() }
         for (number, one) in all.enumerated() {
             #expect(enter(connections, one, 1))
             #expect(connections.greet(ObjectIdentifier(one)) == (number < 4))
         }
         #expect(gone.all == [])
-        // Whoever made way has left as well, later.
+        // Removing a connection twice, as happens after an eviction, is harmless.
         for one in all { connections.leave(ObjectIdentifier(one)) }
         for one in all { connections.leave(ObjectIdentifier(one)) }
         #expect(enter(connections, all[0], 1, isKnown: true))
     }
 
-    @Test func `of this host are known at once`() {
+    @Test func `charges a loopback connection to the quota immediately`() {
         let connections = connections()
         let (known, strangers) = ((1...5).map { _ in One() }, (1...4).map { _ in One() })
         for (number, one) in known.enumerated() {

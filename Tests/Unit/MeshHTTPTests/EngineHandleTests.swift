@@ -19,7 +19,7 @@ import Testing
         return items.count
     }
 
-    @Test func `holds lazy inputs until another comes, or too many wait`() {
+    @Test func `defers waking for lazy inputs until a normal one arrives or too many are queued`() {
         handle.batching { handle.post(.committed([]), isLazy: true) }
         #expect(wakeups == 0)
         handle.post(.syncNow)

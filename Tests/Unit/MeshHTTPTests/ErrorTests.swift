@@ -4,8 +4,8 @@ import Foundation
 import MeshAPI
 import Testing
 
-@Suite struct `The table of errors` {
-    /// The rows of the article, by code.
+@Suite struct `The error catalogue` {
+    /// The rows of the table in Errors.md, by error code.
     private func rows() throws -> [String: [String]] {
         let top = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
             .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
@@ -18,7 +18,7 @@ import Testing
         return Dictionary(rows.map { ($0[0].filter { $0 != "`" }, $0) }) { $1 }
     }
 
-    @Test func `is the one that the article shows`() throws {
+    @Test func `matches the reference manual`() throws {
         let rows = try rows()
         #expect(Set(rows.keys) == Set(ErrorCode.allCases.map(\.rawValue)))
         for code in ErrorCode.allCases {
@@ -37,9 +37,9 @@ import Testing
         }
     }
 
-    @Test func `lets whoever is told that nothing remains ask again without harm`() {
+    @Test func `advises retrying the same request whenever its outcome is unknown`() {
         for code in ErrorCode.allCases where code.entry.remains == .unknown {
-            // Else a client gives up a write that may stand.
+            // Otherwise a client would abandon a write that may have been applied.
             #expect(code.entry.again == .same)
         }
     }

@@ -10,14 +10,14 @@ import NIOHTTP1
 import Synchronization
 import Testing
 
-@Suite("Answers and requests of the HTTP API")
+@Suite("Encoding and parsing of HTTP messages")
 struct AnswerTests {
     private static let texts = [
         "plain", "a/b \"quoted\" \\ back", "line\nfeed\r\ttab\u{8}\u{c}\u{1}\u{1f}", "süß 🥐 \u{7f}",
         "\u{2028}",
     ]
 
-    @Test("What is written straight into bytes is what the encoder writes", arguments: texts)
+    @Test("JSONWriter matches the Codable encoding of records and writes", arguments: texts)
     func writerMatchesEncoder(text: String) throws {
         var view = RecordView(
             scope: "menu@all", key: text, contentType: text, body: Array(text.utf8), etag: "e",
@@ -42,7 +42,7 @@ struct AnswerTests {
     }
 
     @Test(
-        "What is written so of servers and sites is what the encoder writes",
+        "JSONWriter matches the Codable encoding of peers and sites",
         arguments: [nil, 0.0, 3, -0.25, 1e-7, 12_345_678.9, 1e300])
     func fleetMatchesEncoder(seconds: Double?) throws {
         var peer = PeerView(node: "a", id: "00", site: "s", role: "edge", groups: ["g"])
@@ -77,7 +77,7 @@ struct AnswerTests {
     }
 
     @Test(
-        "JSON is taken as RFC 8259 has it, and no further",
+        "Malformed, ambiguous or too deeply nested JSON is rejected",
         arguments: [
             #"{"a":1,"a":2}"#, #"{"a":1,}"#, "[1,]", "[1 2]", "{\"a\" 1}", "01", "1.", "1e", "nul",
             "\"\u{1}\"", #""\x""#, #""\ud800""#, "[", "{", "\"", "", "1 1", "1e999",
@@ -88,7 +88,7 @@ struct AnswerTests {
     }
 
     @Test(
-        "JSON that is well formed passes",
+        "Well-formed JSON is accepted",
         arguments: [
             "{}", "[]", " [ ] ",
             #"{"a":{"b":[1,2.5e-3,-0,true,false,null,"x\n\u00e9\ud83e\udd50"]}}"#,
@@ -97,7 +97,7 @@ struct AnswerTests {
         ])
     func takesJSON(text: String) throws { try StrictJSON.check(Array(text.utf8)) }
 
-    @Test("Of many members none may stand twice")
+    @Test("A duplicate member is rejected in a large object too")
     func findsLateTwins() {
         let members = (0..<12).map { "\"m\($0)\":0" } + ["\"m9\":1"]
         #expect(throws: StrictJSON.Failure.self) {
@@ -135,7 +135,7 @@ struct AnswerTests {
         }
     }
 
-    @Test("A target is split into path and query, whichever form it has")
+    @Test("A target is split into path and query, in origin form and absolute form")
     func splitsTargets() throws {
         let one = try request("/v1/records/a%20b?limit=3&after=x%2Fy", [("Host", "h:1")])
         #expect(one.path == "/v1/records/a%20b")
@@ -154,14 +154,14 @@ struct AnswerTests {
         #expect(throws: HTTPFailure.self) { try request("/", [("Host", "a"), ("host", "b")]) }
     }
 
-    @Test("A target that is too long is refused as such")
+    @Test("A target that is too long is refused with its own error")
     func refusesLongTargets() {
         #expect(throws: HTTPFailure.targetTooLong(bytes: 9001)) {
             try request("/" + String(repeating: "x", count: 9000), [("Host", "a")])
         }
     }
 
-    @Test("Malformed escapes are none")
+    @Test("Percent-decoding rejects malformed escapes")
     func decodesPercent() {
         #expect(PercentEncoding.decode("a%2fb%C3%A9") == Array("a/bé".utf8))
         for text in ["%", "%2", "%zz", "%+1"] { #expect(PercentEncoding.decode(text[...]) == nil) }

@@ -4,26 +4,26 @@ import Testing
 
 @testable import MeshHTTPServer
 
-@Suite struct `A field of a request` {
+@Suite struct `Header parsing` {
     @Test(arguments: [
         ("\"a\"", ["a"]), ("W/\"a\"", ["a"]), (" \"a\" , W/\"b\",\"c,d\"", ["a", "b", "c,d"]),
         ("bare", ["bare"]), ("\"\"", [""]), ("", []), (" ", []), (",", []),
     ])
-    func `names tags, one or several, weak or strong`(field: String, tags: [String]) {
+    func `reads lists of weak and strong entity tags`(field: String, tags: [String]) {
         guard case .tags(let found) = TagList(field) else {
-            Issue.record("'\(field)' was not read")
+            Issue.record("'\(field)' was not parsed")
             return
         }
         #expect(found.map { String($0.text) } == tags)
     }
 
-    @Test func `names any tag by a star`() {
+    @Test func `treats an asterisk as matching any entity tag`() {
         #expect(TagList("*") == .any && TagList(" * ") == .any)
         #expect(TagList("*")?.contains("x") == true)
     }
 
     @Test(arguments: ["\"a", "\"a\"b", "a\"", "*, \"a\"", "\"a\", *", "×"])
-    func `that is no list of tags is not read`(field: String) {
+    func `rejects a malformed list of entity tags`(field: String) {
         #expect(TagList(field) == nil)
     }
 
@@ -33,7 +33,7 @@ import Testing
         ("application/x-ndjson; q=0.000", false), ("application/x-ndjson2", false),
         ("*/*", false), ("", false),
     ])
-    func `names a media type that the client takes`(field: String, isNamed: Bool) {
+    func `finds a media type listed with a nonzero weight`(field: String, isNamed: Bool) {
         #expect(Accept.names("application/x-ndjson", in: field) == isNamed)
     }
 }

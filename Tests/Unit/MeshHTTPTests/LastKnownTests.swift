@@ -9,7 +9,7 @@ import Testing
         try await Task.sleep(for: .seconds(600))
     }
 
-    @Test func `stands in while its source hangs, and is read again afterwards`() async throws {
+    @Test func `is returned while its source hangs, and is read again afterwards`() async throws {
         let known = LastKnown(0)
         let (disk, thaw) = AsyncStream.makeStream(of: Void.self)
         let (began, begin) = AsyncStream.makeStream(of: Void.self)
@@ -27,7 +27,7 @@ import Testing
             #expect(value == 1)
         }
         thaw.finish()
-        // The read that hung gave 2, and began too early for this caller.
+        // The hung read returns 2, but it began before this call, so a new read follows.
         let last = try await known.value(read: read, giveUp: never)
         #expect(last == 3)
     }

@@ -4,8 +4,8 @@ import Foundation
 import Mesh
 import Testing
 
-@Suite struct `The table of the log's codes` {
-    @Test func `has each with its level and its part`() throws {
+@Suite struct `The reference of log codes` {
+    @Test func `lists every code with its level and subsystem`() throws {
         let top = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
             .deletingLastPathComponent().deletingLastPathComponent()
         let article = top.appending(path: "Sources/Documentation/Reference/Logs.md")

@@ -8,13 +8,13 @@ import Testing
 
 @testable import MeshHTTP
 
-@Suite struct `The description of the API` {
+@Suite struct `The OpenAPI document` {
     private func document() throws -> [String: Any] {
         let data = Data(OpenAPI.document.readableBytesView)
         return try JSONSerialization.jsonObject(with: data) as? [String: Any] ?? [:]
     }
 
-    @Test func `has every route, with what it is for, takes and answers`() throws {
+    @Test func `lists every route with a summary and a success response`() throws {
         let paths = try #require(try document()["paths"] as? [String: [String: [String: Any]]])
         #expect(paths.values.reduce(0) { $0 + $1.count } == RouteTable.all.count)
         for (path, operations) in paths {
@@ -38,7 +38,7 @@ import Testing
         }
     }
 
-    @Test func `names each function of a client once`() throws {
+    @Test func `gives every operation a unique ID`() throws {
         let paths = try #require(try document()["paths"] as? [String: [String: [String: Any]]])
         let names = paths.values.flatMap { $0.values.compactMap { $0["operationId"] as? String } }
         #expect(Set(names).count == RouteTable.all.count)

@@ -9,8 +9,8 @@ import Testing
 @testable import Mesh
 @testable import MeshHTTP
 
-@Suite struct `The cursor of a feed of all partitions` {
-    /// `s2` is in the lower half, and `s1` in the upper.
+@Suite struct `The cursor of a change feed across shards` {
+    /// The site `s2` hashes into the lower half, and `s1` into the upper.
     let halves = [SiteRange(0...0x7fff), SiteRange(0x8000...0xffff)]
 
     init() throws { try Sodium.start() }
@@ -40,14 +40,14 @@ import Testing
     }
 }
 
-@Suite struct `A call between partitions` {
-    @Test func `refuses data beyond its window`() {
+@Suite struct `A relayed call between shards` {
+    @Test func `refuses data beyond its flow-control window`() {
         let call = RelayCall { _ in }
         let taken = (0...RelayFrame.window).map { _ in call.inlet.deliver([1], isLast: false) }
         #expect(taken == [true, true, true, true, false])
     }
 
-    @Test func `carries a message of 32 MiB, and no longer one`() async throws {
+    @Test func `carries a message of 32 MiB, and refuses a longer one`() async throws {
         for count in [RelayCall.messageBytesMax, RelayCall.messageBytesMax + 1] {
             let (credits, credit) = AsyncStream.makeStream(of: Void.self)
             let receiver = RelayCall { if case .credit = $0 { credit.yield() } }

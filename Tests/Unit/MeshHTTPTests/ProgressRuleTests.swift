@@ -3,7 +3,7 @@
 import MeshHTTPServer
 import Testing
 
-@Suite struct `The progress rule` {
+@Suite struct `The timeout rule for slow HTTP transfers` {
     private struct Ending: Equatable {
         let second: Int
         let violation: ProgressRule.Violation
@@ -40,7 +40,7 @@ import Testing
         #expect(ending(.requestBody) { _ in 1 << 20 } == Ending(second: 10, violation: .stalled))
     }
 
-    @Test func `lets a fast start buy no more than the longest pause`() {
+    @Test func `caps the pause that a fast start earns`() {
         let burst = { (second: Int) in min(second, 5) << 30 }
         #expect(ending(.response, transferred: burst) == Ending(second: 305, violation: .stalled))
         #expect(ending(.requestBody, transferred: burst) == Ending(second: 65, violation: .stalled))
@@ -61,7 +61,7 @@ import Testing
         #expect(ending(.response) { $0 * 250 } == Ending(second: 120, violation: .tooSlow))
     }
 
-    @Test func `spares a quiet feed that always has its latest event in flight`() {
+    @Test func `never ends a quiet feed that always has its latest event in flight`() {
         #expect(ending(.response, available: { ($0 + 1) * 20 }, transferred: { $0 * 20 }) == nil)
     }
 

@@ -39,14 +39,14 @@ import Testing
         }
     }
 
-    @Test func `reach other partitions if a request can name a site`() {
+    @Test func `can be forwarded to another shard if a request can name a site`() {
         for route in RouteTable.all
         where route.queryNames.contains("site") || route.traits.contains(.siteInBody) {
             #expect(!route.placement.isLocal, "\(route.path)")
         }
     }
 
-    @Test func `are partial unless they declare a placement`() {
+    @Test func `default to the placement that marks a response of one shard as partial`() {
         let route: Route = Route(
             .GET, "/a", summary: "", permission: .anybody, responses: [],
             handler: .inline { _, _ in .now(Response(status: .ok)) })
