@@ -45,7 +45,8 @@ struct Meshd: ParsableCommand {
 
     @Flag(help: "Start a development mesh on loopback. Its data is temporary without --data.")
     var dev: Bool = false
-    @Option(help: "With --dev: the number of nodes, 1 to \(DevDirectory.nodesMax).") var nodes: Int?
+    @Option(help: "With --dev: the number of servers, 1 to \(DevDirectory.nodesMax).")
+    var nodes: Int?
     @Option(help: "With --dev: start an example application and print its link.")
     var example: Example?
     @OptionGroup var data: SettingFlags<DataGroup>

@@ -32,7 +32,7 @@ class Partitions(ConsoleTest):
         self.visit("#/sql")
         self.type("sql", "SELECT state FROM meshbridge")
         self.click("Run")
-        self.see("Select one partition", within=".failure")
+        self.see("Select one shard", within=".failure")
         self.type("partition", "p2")
         self.click("Run")
         self.see("stopped", "Only partition p2", within="[aria-label=Result]")

@@ -187,7 +187,7 @@ class Partitioned(unittest.TestCase):
         self.assertEqual(json.loads(first)["partial"], "0000-7fff")
         self.assertIn("missing", json.loads(self.ctl("conflicts", "--output=json").stdout))
         self.assertEqual(self.ctl("query", "prices", "--site=*").returncode, 0)
-        self.assertIn("there is no partition 'p9'", self.ctl("digest", "--partition=p9").stderr)
+        self.assertIn("there is no shard 'p9'", self.ctl("digest", "--partition=p9").stderr)
 
     def test_a_scan_reaches_one_site_anywhere_and_marks_all_sites_as_partial(self):
         path = "/v1/records/sales?scan=true&site="

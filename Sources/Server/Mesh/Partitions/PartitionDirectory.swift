@@ -36,7 +36,7 @@ package struct PartitionDirectory: Sendable {
     /// The response of `/v1/partitions`.
     package func list() async throws -> PartitionsView {
         guard store.fleet.certificate.ticket.isCentral else {
-            throw Problem(.forbidden, "only a central server lists the partitions; run this there")
+            throw Problem(.forbidden, "only a central server lists the shards; run this there")
         }
         let survey = try await FleetSurvey(surveyor)
         let map = service.map

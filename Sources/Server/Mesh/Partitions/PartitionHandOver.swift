@@ -42,7 +42,7 @@ struct PartitionHandOver {
         let heirs = service.map.partitions.filter { $0.servers != [store.fleet.certificate.node] }
         guard covers(heirs) else {
             throw RelayFailure(
-                "no other central server covers all of the range \(range); start the new partitions first (run: meshctl partition list)"
+                "no other central server covers all of the range \(range); start the new shards first (run: meshctl partition list)"
             )
         }
         return heirs
@@ -97,12 +97,12 @@ struct PartitionHandOver {
         for (site, result) in results.sorted(by: { $0.key < $1.key }) {
             if case .failure(let error) = result {
                 return RelayFailure(
-                    "partition \(site) cannot take over: \(RelayFailure(error)); try again once it is reachable (run: meshctl partition list)"
+                    "shard \(site) cannot take over: \(RelayFailure(error)); try again once it is reachable (run: meshctl partition list)"
                 )
             }
         }
         return RelayFailure(
-            "the other partitions still lack records of \(pending.count) scopes, such as \(pending.first?.scope ?? "-"); try again once they have filled (run: meshctl partition list)"
+            "the other shards still lack records of \(pending.count) scopes, such as \(pending.first?.scope ?? "-"); try again once they have filled (run: meshctl partition list)"
         )
     }
 

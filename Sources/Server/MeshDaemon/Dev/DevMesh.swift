@@ -29,7 +29,7 @@ struct DevMesh {
             $1.setting.traits.contains(.perNode)
         }
         if count > 1, let key = perNode.keys.min() {
-            throw SettingsError(description: "\(key) cannot be set for more than one node")
+            throw SettingsError(description: "\(key) cannot be set for more than one server")
         }
         let nodes: [DevNode] = try DevNode.plan(
             layout, in: directory, source: source, settings: settings)

@@ -36,7 +36,7 @@ final class DevSupervisor: Sendable {
         let stops: [String] = running.sorted { $0.key < $1.key }.map {
             "  kill \($1)  # stop \($0)\n"
         }
-        let restart: String = "  kill -USR1 \(getpid())  # restart the stopped nodes\n\n"
+        let restart: String = "  kill -USR1 \(getpid())  # restart the stopped servers\n\n"
         return "Try failover:\n\n\(stops.joined())\(restart)"
     }
 
@@ -119,7 +119,7 @@ final class DevSupervisor: Sendable {
             let client: NodeClient = node.admin(patience: .seconds(5))
             while (try? await hasJoined(node.site, client)) != true {
                 guard .now < deadline else {
-                    return report("\(node.name) does not see every node (run: meshctl peers)")
+                    return report("\(node.name) does not see every server (run: meshctl peers)")
                 }
                 try await Task.sleep(for: .milliseconds(100))
             }

@@ -100,7 +100,7 @@ struct FleetFeed: Sendable {
                 while partitions.map.shares == shares,
                     (try? await Task.sleep(for: Self.retryDelay)) != nil
                 {}
-                sink.finish(throwing: RelayFailure("the partitions have changed"))
+                sink.finish(throwing: RelayFailure("the shards have changed"))
             }
             var (cursor, open) = (start, shares.count)
             var (behind, missing) = (Set(shares.indices), [Int: MissingRange]())

@@ -26,9 +26,9 @@ struct Omission: Sendable {
                 range: share.range.description, partition: owner,
                 reason: "it was not asked; select it with the header Mesh-Partition")
         }
-        let others: [String] = missing.map { "\($0.partition ?? "no partition") (\($0.range))" }
+        let others: [String] = missing.map { "\($0.partition ?? "no shard") (\($0.range))" }
         reason =
-            "it covers only the sites of partition \(home), not those of \(others.joined(separator: ", "))"
+            "it covers only the sites of shard \(home), not those of \(others.joined(separator: ", "))"
     }
 
     /// The value of the header `Mesh-Partial`.

@@ -121,10 +121,11 @@ struct PartitionRouter: Sendable {
 
     private func response(to call: Call, fromPartition name: String) async throws -> Response {
         guard partitions.map.partitions.contains(where: { $0.site == name }) else {
-            throw Problem.notFound("there is no partition '\(name)'; see /v1/partitions")
+            throw Problem.notFound("there is no shard '\(name)'; see /v1/partitions")
         }
         guard name != partitions.home else { return try await forwarding.local(call) }
         do { return try await forwarding.response(to: call, from: name) } catch {
+            // Released versions of meshctl strip this prefix, so its wording must stay.
             throw Problem(.partitionUnavailable, "partition \(name) is unavailable: \(error)")
         }
     }

@@ -103,7 +103,7 @@ struct Gathering: Sendable {
         if view.isFine, !parts.missing.isEmpty {
             view = WhyView(
                 view.subject, .behind,
-                detail: "a partition did not respond, so its sites were not checked",
+                detail: "a shard did not respond, so its sites were not checked",
                 next: "run: meshctl sites")
         }
         return try .json(view)

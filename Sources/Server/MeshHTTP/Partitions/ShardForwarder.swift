@@ -134,7 +134,7 @@ struct Forwarding: Sendable {
             }
         let match = try RouteTable.match(request)
         guard !match.route.placement.isLocal else {
-            throw Problem.forbidden("\(match.route.path) is not served to other partitions")
+            throw Problem.forbidden("\(match.route.path) is not served to other shards")
         }
         try access.demand(match.route.permission)
         if match.route.body.limit.isStreamed {

@@ -109,7 +109,7 @@ extension FleetResource {
             build: { api, _ in try await api.fleet.sites() }),
         .polled(
             "/v1/partitions",
-            summary: "List the centre's partitions.",
+            summary: "List the centre's shards.",
             permission: .readsMesh, placement: .replicated,
             responses: [.ok(PartitionSchemas.partitions)],
             build: { api, _ in try .json(try await api.partitions.directory.list()) }),

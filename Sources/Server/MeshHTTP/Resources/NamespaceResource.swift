@@ -65,7 +65,7 @@ extension NamespaceResource {
             handler: .task { try await $0.namespaces.define($1) }),
         Route(
             .GET, "/v1/scopes/\(.namespace)",
-            summary: "List the scopes in which a namespace has records, in all partitions.",
+            summary: "List the scopes in which a namespace has records, in all shards.",
             permission: .authenticated, placement: .gathered { try await $0.scopes() },
             parameters: [
                 .query(

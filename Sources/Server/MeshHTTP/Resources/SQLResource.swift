@@ -73,7 +73,7 @@ struct SQLResource: Sendable {
         throw Problem(
             .partitionRequired,
             """
-            SQL cannot read all of '\(name)' here: \(omission.reason). Select one partition with \
+            SQL cannot read all of '\(name)' here: \(omission.reason). Select one shard with \
             --partition NAME or the header Mesh-Partition, or query the tables of a PostgreSQL \
             sink of meshbridge, which hold all sites
             """)

@@ -68,7 +68,7 @@ extension TLSResource {
             parameters: [
                 .query("after", "`next` of the previous page.", schema: .anyText),
                 .query(
-                    "limit", "The most sites of each partition.",
+                    "limit", "The most sites of each shard.",
                     schema: .integer(in: 1...sitesMax)),
             ],
             responses: [.ok()],

@@ -73,7 +73,7 @@ enum HTTPGroup: SettingGroup {
         ) { $0.api.isLegacy = $1 },
         .boolean(
             "http.sql.partial", traits: [.bareFlag],
-            help: "Answer SQL that needs other partitions with this one's part, marked as partial."
+            help: "Answer SQL that needs other shards with this one's part, marked as partial."
         ) { $0.api.allowsPartialSQL = $1 },
     ]
 

@@ -27,7 +27,7 @@ enum FleetSchemas {
                     "addresses": .list(address, "Dialled addresses."), "trouble": lines,
                 ],
                 optional: unsent.merging([
-                    "centre": .text("On a partition: the site of its applications."),
+                    "centre": .text("On a shard: the site of its applications."),
                     "gateway": .text("The server that links this site to others."),
                     "clock_offset_seconds": .real(
                         "How far the peers' clocks are ahead, at the median."),

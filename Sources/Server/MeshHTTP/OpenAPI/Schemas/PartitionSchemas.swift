@@ -58,9 +58,9 @@ enum PartitionSchemas {
         return .named(
             "Partitions",
             .versioned(required: [
-                "centre": .text("The central site that all partitions share."),
+                "centre": .text("The central site that all shards share."),
                 "partitions": .list(partition, "By range."),
-                "uncovered": .texts("The ranges without a partition."),
+                "uncovered": .texts("The ranges without a shard."),
                 "outdated": .list(outdated, "The servers that prevent the first split."),
             ]))
     }()
