@@ -79,8 +79,8 @@ package struct PostgresBackend: StorageBackend {
         let records = PostgresRecords(
             settings, identity: identity, seal: request.seal, replacing: expected)
         do {
-            // Without the machine's start mark, every start begins a new writer generation. The
-            // mark cannot vouch for a database on another host.
+            // No start mark is passed, so every start begins a new writer generation. A file on
+            // this host cannot prove that a database on another still has the latest writes.
             let store = try Store(
                 records: records, notes: PostgresNotes(records.lease, cipher: cipher),
                 identity: identity, lock: request.lock, seal: request.seal,

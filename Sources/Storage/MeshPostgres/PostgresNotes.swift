@@ -5,7 +5,7 @@ internal import MeshCrypto
 internal import MeshStore
 internal import Synchronization
 
-/// A node's notes in its PostgreSQL store, where a standby finds them.
+/// Stores a node's notes (its unreplicated key-value state) where a standby finds them.
 ///
 /// They include other servers' encryption keys and the mesh secret, so every value is encrypted
 /// with a key derived from the node key, which the database never sees.
@@ -14,7 +14,7 @@ final class PostgresNotes: NoteStore {
 
     private let lease: Lease
     private let cipher: NoteCipher
-    /// Notes that are known to exist. A start offers one for every node, which need no writes.
+    /// Notes that are known to exist. This saves a write for every known node at startup.
     private let existing = Mutex<[NoteKind: Set<[UInt8]>]>([:])
 
     init(_ lease: Lease, cipher: NoteCipher) { (self.lease, self.cipher) = (lease, cipher) }
@@ -103,7 +103,7 @@ final class PostgresNotes: NoteStore {
         }
     }
 
-    /// The records own the connections.
+    /// `PostgresRecords` owns the connections.
     func close() {}
 }
 

@@ -5,10 +5,12 @@ internal import MeshStore
 /// The tables, in the schema `holdfast`, and their migrations.
 ///
 /// `store` leads every key and no transaction spans two stores. An `author` is a node ID followed
-/// by the writer generation, little-endian. `arrival` and `gone` are feed positions.
+/// by the writer generation, little-endian. `arrival` and `gone` are the feed positions at which a
+/// record was stored and superseded. `batch` holds commits, `tally` the counts of live records,
+/// `mark` metadata, and `loser` the losing commits of forks.
 ///
-/// Every secondary index is partial, even where its condition always holds, so only a query on
-/// that column can use it. With stale statistics the planner would pick any index for `store`.
+/// Every secondary index is partial, even where its condition always holds, so only a query on that
+/// column can use it. With stale statistics the planner would pick any index for `store`.
 enum Schema {
     /// Each step raises the version by one. Append new steps; never change a released one.
     static let migrations: [[SQL]] = [initial]
@@ -26,7 +28,8 @@ enum Schema {
         ]
 
     private static let initial: [SQL] = [
-        // The lease. `beats` counts renewals. `CommitMark` supersedes `commits` and `arrival`.
+        // The lease. `beats` counts renewals, `seal` is the encryption key's ID, and `life` the
+        // writer generation. `CommitCounter` supersedes `commits` and `arrival`.
         """
         CREATE TABLE holdfast.store(store bigint PRIMARY KEY, node bytea NOT NULL, seal bytea,
             holder bytea, lease_seconds bigint NOT NULL DEFAULT 0, term bigint NOT NULL DEFAULT 0,

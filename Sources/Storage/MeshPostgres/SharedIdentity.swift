@@ -5,7 +5,7 @@ internal import MeshStore
 internal import MeshTrust
 
 /// Carries the identity files that change after a join to a standby's data directory: the root
-/// document, the rotated mesh secrets, an approved certificate and the mark of having left.
+/// document, the rotated mesh secrets, an approved certificate and the departure flag.
 ///
 /// Each is verified and adopted as if a peer had sent it, so nothing is ever downgraded.
 enum SharedIdentity {
@@ -25,7 +25,7 @@ enum SharedIdentity {
         ]
     }
 
-    /// Whether the store has the mark of having left. This needs no key.
+    /// Whether the store records that the server has left the mesh. This needs no key.
     static func hasLeft(in transaction: Transaction) throws -> Bool {
         try !transaction.rows(
             """

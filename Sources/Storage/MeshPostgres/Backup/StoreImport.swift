@@ -9,8 +9,9 @@ enum StoreImport {
         try TablePart.forEach(in: folder) { try insert($0, in: transaction) }
         let store: SQL = transaction.store
         transaction.queue("UPDATE holdfast.store SET holder = NULL WHERE store = \(store)")
-        // The original may have closed these gaps, and a duplicate must not be cancelled twice.
-        // It may also have issued further receipt numbers.
+        // The original store may have continued after the backup. It may have closed its
+        // `HistoryGaps`, and a duplicate increment must not be cancelled twice. It may also have
+        // issued further receipt numbers.
         transaction.queue(
             """
             DELETE FROM holdfast.mark

@@ -36,7 +36,7 @@ final class ConnectionPool: Sendable {
 
     func giveBack(_ connection: Connection) { idle.withLock { $0?.append(connection) } }
 
-    /// Closes the idle connections, which probably share the fate of one that broke.
+    /// Closes the idle connections. After one connection has broken, they probably have too.
     func discardIdle() { idle.withLock { $0?.removeAll() } }
 
     func close() { idle.withLock { $0 = nil } }

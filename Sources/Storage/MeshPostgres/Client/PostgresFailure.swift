@@ -34,7 +34,6 @@ struct PostgresFailure: Error {
         self.message = message.split(whereSeparator: \.isWhitespace).joined(separator: " ")
     }
 
-    /// - Parameter detail: What is absent.
     static func missing(_ detail: String) -> PostgresFailure {
         PostgresFailure(.missing, "the store is missing or incomplete: \(detail)")
     }

@@ -72,13 +72,12 @@ final class Transaction {
         return transaction
     }
 
-    /// The store's number for a comparison.
+    /// The store's number as an SQL expression.
     ///
     /// The subquery hides the value from the planner. For a store that its statistics do not know
     /// yet, it would expect no rows and consider all indexes that start with `store` equally good.
     var store: SQL { "(SELECT \(pool.settings.store))" }
 
-    /// The count of the store's transactions and the end of its feed, under a lease.
     func commitMark() -> Deferred<CommitMark> {
         queue(CommitMark.query(store: pool.settings.store)).map { CommitMark($0) }
     }

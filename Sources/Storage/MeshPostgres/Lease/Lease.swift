@@ -10,8 +10,8 @@ internal import Synchronization
 ///
 /// Every writing transaction starts by locking the lease row, conditional on this process's token.
 /// The lock orders it against a takeover, so a replaced holder cannot commit. Each also advances
-/// the `CommitMark`, which reveals the outcome of a lost COMMIT and a database that has gone back
-/// in time. Only renewals update the row. Safety does not depend on any clock.
+/// the `CommitCounter`, which reveals the outcome of a lost COMMIT and a database that has gone
+/// back in time. Only renewals update the row. Safety does not depend on any clock.
 final class Lease: Sendable {
     private static let attemptsMax = 8
     private static let tickMilliseconds = 250
@@ -94,7 +94,7 @@ final class Lease: Sendable {
 
     /// Runs `body` in a fenced transaction and commits it. `body` may run several times.
     ///
-    /// - Parameter feedEnd: Where the result has the end of the feed, if `body` can move it.
+    /// - Parameter feedEnd: The path to the feed's end in the result, if `body` can move it.
     /// - Throws: `StoreError.unavailable` also if the outcome stays unknown. Should the transaction
     ///   turn out to have committed, the lease counts as lost, because its effects were not applied
     ///   in memory.
@@ -135,7 +135,7 @@ final class Lease: Sendable {
                     commits: before + 1,
                     feedEnd: feedEnd.map { result[keyPath: $0] } ?? known.mark.feedEnd)
                 mark.replace(known.mark, in: transaction)
-                // Writes that follow each other closely may keep the timer from its turn.
+                // Back-to-back writes can starve the renewal timer, so a write renews too.
                 let renews: Bool =
                     mark.feedEnd > known.row.feedLimit
                     || known.isRenewalDue(lease: settings.lease, now: .now)
@@ -193,7 +193,8 @@ final class Lease: Sendable {
         }
     }
 
-    /// The mark is read by a second statement, which sees a transaction that the first waited for.
+    /// Verifies that this process holds the lease, and that the commit count is in `accepted`. A
+    /// second statement reads the count, so that it sees a transaction that the first waited for.
     private func fence(
         _ known: LeaseState, isLocking: Bool, accepted: ClosedRange<Int>
     ) -> Transaction.Guard {

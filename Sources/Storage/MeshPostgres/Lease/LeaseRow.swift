@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The store's row as its holder last wrote it.
+/// A store's row in `holdfast.store`, as the lease holder last wrote it.
 ///
 /// The holder finds the row by its physical address, which skips the old versions that an open
 /// snapshot keeps. The index serves if the row has moved, as after `VACUUM FULL`.
 struct LeaseRow: Sendable {
-    /// Two seconds of feed positions.
+    /// How far `feedLimit` runs ahead. Feed positions follow the clock, and this is two seconds.
     private static let feedReserve: UInt64 = 2000 << 10
 
     let store: Int
@@ -13,7 +13,7 @@ struct LeaseRow: Sendable {
     let token: [UInt8]
     /// The row's `ctid`.
     var address: String
-    /// The row's `arrival`, which no feed position exceeds. Release 0.2.0 knows no `CommitMark`,
+    /// The row's `arrival`, which no feed position exceeds. Release 0.2.0 knows no `CommitCounter`,
     /// and continues from there if it takes over.
     var feedLimit: UInt64
 

@@ -31,7 +31,7 @@ struct LeaseState {
 
     /// Compares the database with what this process has committed.
     ///
-    /// - Parameter found: Its count, or nil if the lease has another holder.
+    /// - Parameter found: The database's commit count, or nil if the lease has another holder.
     /// - Returns: Why the process cannot continue, or nil if `found` is acceptable.
     static func loss(found: Int?, accepted: ClosedRange<Int>) -> String? {
         guard let found else { return "another process has taken over the lease" }

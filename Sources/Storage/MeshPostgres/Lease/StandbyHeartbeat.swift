@@ -4,8 +4,9 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshStore
 
-/// Tells the holder that a standby is alive, in a row of `mark` with an expiry by the database's
-/// clock. The last row stays after its expiry, as evidence that the store has had a standby.
+/// Tells the lease holder that a standby is alive, in a row of the metadata table `mark` with an
+/// expiry by the database's clock. The last row stays after its expiry, as evidence that the store
+/// has had a standby.
 ///
 /// The expiry is followed by a hash of the erasures that the standby has removed from its files.
 struct StandbyHeartbeat {

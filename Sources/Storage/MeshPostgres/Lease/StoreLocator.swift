@@ -32,7 +32,7 @@ struct StoreLocator: Sendable {
         try files.removeRestoredTables()
     }
 
-    /// Reads the lease, and brings the directory up to date with it.
+    /// Reads the lease, and records in the directory that the store exists.
     func sight() throws -> LeaseSighting {
         let found: LeaseSighting? = try Transaction.run(.read, on: pool, body: lease)
         if found != nil { try files.noteStoreExists(number: store) }

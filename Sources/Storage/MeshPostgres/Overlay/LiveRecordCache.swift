@@ -5,7 +5,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Where the live records of recently overwritten keys are.
+/// Caches the primary keys of the live records of recently overwritten keys.
 ///
 /// Under a long snapshot the index `record_key` keeps an entry for every superseded record, so a
 /// lookup of a busy counter would get slower with each increment. One by primary key does not.
@@ -16,7 +16,7 @@ struct LiveRecordCache: Sendable {
     }
 
     private var places: [Key: Set<Place>] = [:]
-    /// The number of cached places.
+    /// The total number of cached slots.
     private var weight: Int = 0
 
     subscript(name: KeyName) -> Set<Place>? { places[Key(scope: name.scope, bytes: name.key.utf8)] }

@@ -3,13 +3,15 @@
 internal import MeshCore
 internal import MeshCrypto
 
-/// Holds the newest values of `log` and `tally` rows while a long snapshot is open.
+/// Holds the newest values of log heads (`log`) and record counts (`tally`) while a long snapshot
+/// is open.
 ///
-/// PostgreSQL then keeps every version of a row, and an update visits all versions of its key.
-/// An overlay entry is a row of `mark` whose name ends in the ID of the writing transaction, so a
-/// backward index scan meets the current version first. A row has at most one entry.
+/// PostgreSQL then keeps every version of a row, and an update visits all versions of its key. An
+/// overlay entry is a row of the metadata table `mark` whose name ends in the ID of the writing
+/// transaction, so a backward index scan meets the current version first. A row has at most one
+/// entry.
 ///
-/// The mark `overlay` holds the prefix of all entries. Without it there are none.
+/// The metadata row `overlay` holds the prefix of all entries. Without it there are none.
 struct Overlay {
     /// The overlay adds this to `lease_seconds`. Release 0.2.0 would read outdated rows, and this
     /// makes it wait instead of taking over.

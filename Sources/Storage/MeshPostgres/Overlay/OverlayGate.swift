@@ -3,7 +3,8 @@
 internal import Dispatch
 internal import Synchronization
 
-/// Lets readers skip the join with the `Overlay` while none can be in their snapshot.
+/// Lets readers skip the join with the `Overlay` while none can be in their snapshot. The overlay
+/// holds the newest values of frequently updated rows, but only during a long snapshot.
 final class OverlayGate: Sendable {
     private let isJoinRequired: Mutex<Bool> = Mutex(false)
     private let plainReaders: DispatchGroup = DispatchGroup()

@@ -3,6 +3,7 @@
 internal import MeshCore
 
 /// Decides when a store uses the `Overlay`: while one snapshot outlasts many of its commits.
+/// PostgreSQL then keeps all row versions, which slows down updates in place.
 struct OverlayPolicy {
     /// Selects the oldest transaction ID whose row versions a session or a replica still needs.
     /// Every role may read these columns. Autovacuum has no role, and holds nothing back.

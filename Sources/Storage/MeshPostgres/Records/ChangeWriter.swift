@@ -7,7 +7,7 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// Applies the rules' changes in one transaction, with the bookkeeping that follows from them.
+/// Applies one transaction's `StoreChange`s, and updates feed positions, counts and digest leaves.
 ///
 /// Frequent changes are buffered. A rare one runs as its own statement; if it touches buffered
 /// tables, it calls `flush` first.
@@ -24,8 +24,8 @@ final class ChangeWriter {
     private var records: RecordBuffer
     private var buffer = WriteBuffer()
 
-    /// - Parameter expectsLeftovers: Whether to look for a corrupt row in the place of each new
-    ///   record. That costs a round trip, so it is done only when a transaction is retried.
+    /// - Parameter expectsLeftovers: Whether to look for a corrupt row at the primary key of each
+    ///   new record. That costs a round trip, so it is done only when a transaction is retried.
     init(_ session: Session, state: consuming WriterState, wall: UInt64, expectsLeftovers: Bool) {
         self.session = session
         session.overlay = state.overlayPrefix.map {

@@ -45,7 +45,7 @@ struct CommitQueries {
         return (try rows.compactMap(verify), next)
     }
 
-    /// The nearest commit that starts before each place, or after it.
+    /// The nearest commit that starts before each sequence number, or after it.
     func nearest(to places: [Place], isBefore: Bool) -> Deferred<[Place: HeldCommit]> {
         let side: SQL =
             isBefore ? "first < u.number ORDER BY first DESC" : "first > u.number ORDER BY first"

@@ -4,7 +4,7 @@ internal import MeshCore
 internal import MeshReplication
 internal import Synchronization
 
-/// The roots of all logs, in memory, and which scopes have changed since they were computed.
+/// Caches the Merkle roots of all logs, and tracks which scopes have changed since.
 final class DigestCache: Sendable {
     private struct State {
         var logs: [Scope: ComparedLogs] = [:]

@@ -3,12 +3,12 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// The digests for one turn of anti-entropy. It refreshes a scope when the turn first needs it.
+/// The digests for handling one anti-entropy message. It refreshes a scope on first use.
 ///
 /// A site compares a few of the centre's thousands of scopes, so its cost does not grow with the
-/// number of sites, and a turn about unchanged scopes needs no database at all.
+/// number of sites, and a message about unchanged scopes needs no database at all.
 final class DigestIndex: RecordIndex {
-    /// A turn that needs more refreshes than this probably compares everything.
+    /// A message that needs more refreshes than this probably compares everything.
     private static let singleRefreshesMax = 4
 
     private let records: PostgresRecords

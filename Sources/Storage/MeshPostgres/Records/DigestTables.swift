@@ -5,7 +5,7 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 
-/// The stored digest trees. A write only marks its leaf dirty; `refresh` computes the hashes.
+/// The logs' Merkle trees. A write only marks its leaf dirty; `refresh` computes the hashes.
 struct DigestTables {
     struct Node: Hashable {
         let log: LogName

@@ -5,7 +5,8 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 
-/// What forks leave behind: headers as evidence, and the commits that lost.
+/// Stores the evidence and the losing commits of forks. In a fork, an author has signed two commits
+/// for one sequence number.
 struct ForkTables {
     let session: Session
 
@@ -33,7 +34,7 @@ struct ForkTables {
         session.queue("DELETE FROM holdfast.evidence WHERE \(session.within(log))")
     }
 
-    /// The known names among `names`, each with its commit if that is stored.
+    /// Looks up losing commits by hash. The value is nil where only the hash is stored.
     func losers(named names: [Digest]) -> Deferred<[Digest: CommitsMessage?]> {
         session.queue(
             for: names,

@@ -10,13 +10,13 @@ struct LogQueries {
     struct End {
         let log: LogName
         let signed: SignedHeader
-        /// Without what the evidence shows.
+        /// Its `evidence` is not filled in.
         var head: LogHead
     }
 
     let session: Session
 
-    /// The condition for logs that are lineage summaries: the top 16 bits of `Life` are set.
+    /// Matches the logs that summarise earlier logs: their generation has the top 16 bits set.
     static let isSeal: SQL = "substring(author FROM 39) = '\\xffff'::bytea"
 
     /// Selects from the logs `l` that match a condition.
@@ -46,7 +46,7 @@ struct LogQueries {
         ).map { try $0.compactMap(verify) }
     }
 
-    /// Every name has an entry.
+    /// Reads the heads of each node's logs in a scope. Every requested family has an entry.
     func families(_ names: [FamilyName]) -> Deferred<[FamilyName: Family]> {
         let members: SQL =
             "store = \(session.store) AND scope = u.scope AND author BETWEEN u.low AND u.high"

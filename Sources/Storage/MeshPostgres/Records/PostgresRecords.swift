@@ -9,7 +9,11 @@ package import MeshStore
 package import MeshTrust
 internal import Synchronization
 
-/// Records in PostgreSQL. An ordinary transaction takes two round trips: facts, then changes.
+/// The `RecordStore` on PostgreSQL.
+///
+/// Only the holder of the `Lease` writes, one transaction at a time. An ordinary transaction takes
+/// two round trips: `ReadSetLoader` loads what it reads, and `ChangeWriter` sends its changes with
+/// the COMMIT. The cached `WriterState` survives only a transaction that commits.
 package final class PostgresRecords: RecordStore, LeasedStore {
     private struct Writer {
         /// The number of the current `WriterLease`.
@@ -56,7 +60,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         self.expected = expected
     }
 
-    /// Migrates the schema. `lease` then takes the lease at once, whoever holds it.
+    /// Migrates the schema. `acquireLease` then takes the lease at once, whoever holds it.
     package convenience init(
         _ settings: PostgresSettings, identity: DataDirectory.Identity, seal: StorageSeal?
     ) throws {
@@ -76,7 +80,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
     package func erasureMarks() throws -> ErasureMarks { try lease.read(MarkTable.erasures) }
 
     package func haveStandbysErased() throws -> Bool {
-        // The standbys of a sealed store keep no index.
+        // The standbys of an encrypted store keep no index.
         if seal != nil { return true }
         return try lease.read { transaction in
             let count: StandbyCount = try StandbyHeartbeat.count(

@@ -12,7 +12,7 @@ struct RecordRow {
     let bytes: [UInt8]
     let storedByteCount: Int
     let position: FeedPosition
-    /// Nil if the record is live.
+    /// The quota under which a superseded record is retained for undo; nil if it is live.
     let share: UndoShare?
     /// Nil if the record is live.
     let supersededAt: FeedPosition?
@@ -168,7 +168,7 @@ struct RecordQueries {
         ).map { Set(try $0.map { try $0.log() }) }
     }
 
-    /// Decodes a row. A corrupt one is reported as damage, so that a peer sends it again.
+    /// Decodes a row. A corrupt one is reported, so that a peer sends it again.
     func verify(_ row: Row) throws -> RecordRow? {
         let (log, sequence, id) = (try row.log(), row.unsigned(2), row.digest(3))
         let bytes = session.decrypted(row.bytes(4))

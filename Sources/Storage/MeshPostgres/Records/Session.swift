@@ -56,7 +56,7 @@ final class Session {
     func decrypted(_ bytes: [UInt8]) -> [UInt8] { seal.map { $0.open(bytes) ?? [] } ?? bytes }
 }
 
-/// A range of sequence numbers, or of other indexes, in one log.
+/// A range of sequence numbers in one log.
 struct Span {
     let log: LogName
     let range: ClosedRange<UInt64>
@@ -66,7 +66,7 @@ struct Span {
     }
 }
 
-/// One sequence number, or another index, in one log.
+/// A sequence number in one log, or the index of a leaf in its Merkle tree.
 struct Place: Hashable {
     let log: LogName
     let number: UInt64
@@ -74,7 +74,7 @@ struct Place: Hashable {
     init(_ log: LogName, _ number: UInt64) { (self.log, self.number) = (log, number) }
 }
 
-/// Batches, as a table `u`.
+/// These fragments turn a batch of values into a table named `u`, for a join.
 extension SQL {
     static func columns(of logs: [LogName]) -> SQL {
         "\(each: logs.map(\.scope)), \(each: logs.map(\.author))"
@@ -96,7 +96,7 @@ extension SQL {
         """
     }
 
-    /// The authors of a family lie between `low` and `high`.
+    /// All writer generations of a node lie between the authors `low` and `high`.
     static func batch(_ families: [FamilyName]) -> SQL {
         """
         unnest(\(each: families.map(\.scope)),

@@ -6,7 +6,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// The part of the transaction that takes the lease which concerns the store's own state.
+/// Records the start of a new process, inside the transaction that takes the lease.
 struct Takeover {
     let session: Session
     let node: NodeID

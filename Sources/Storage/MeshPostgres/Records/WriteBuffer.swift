@@ -5,7 +5,7 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 
-/// Collects the frequent writes beside the records, and sends one statement per table.
+/// Buffers the frequent writes to tables other than `record`, and sends one statement per table.
 struct WriteBuffer {
     struct Notice: Hashable {
         let scope: Scope

@@ -34,7 +34,7 @@ struct WriterState: Sendable {
     }
 }
 
-/// How many superseded records are retained, by share and by class.
+/// How many superseded records are retained for undo, by the quotas that they count against.
 struct UndoLedger: Sendable {
     private(set) var shares: [UndoShare: UndoUsage] = [:]
     private(set) var classes: [UndoClass: UndoUsage] = [:]

@@ -9,7 +9,7 @@ internal import MeshStore
 /// The responses to requests with an idempotency key.
 ///
 /// This server's own are numbered from 1 upwards and its neighbours' from -1 downwards, so each
-/// kind displaces only its own oldest.
+/// kind evicts only its own oldest entries.
 struct AnswerTable {
     /// The last numbers that were assigned, as magnitudes.
     struct Counters {

@@ -5,9 +5,9 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 
-/// Answers the rules' `Needs` in at most two round trips.
+/// Loads a `ReadSet`, the data that a transaction step has requested, in at most two round trips.
 ///
-/// To support another need, queue its query in `queueIndependent` and say where its result goes.
+/// To support another kind of read, add its query and its destination to `queueIndependent`.
 struct FactLoader {
     private typealias Step = (inout Facts) throws -> Void
 
@@ -27,7 +27,7 @@ struct FactLoader {
 
     /// Loads everything but trust, inventories and undo usage, which callers take from caches.
     ///
-    /// - Parameter families: The families that are known already. Receives those that were read.
+    /// - Parameter families: Cached log heads, by node and scope. Receives those that were read.
     func load(_ needs: Needs, families: inout [FamilyName: Family]) throws -> Facts {
         var facts = Facts()
         let named = logs.families(needs.families.filter { families[$0] == nil })

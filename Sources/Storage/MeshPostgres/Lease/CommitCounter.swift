@@ -2,9 +2,10 @@
 
 /// The number of a store's transactions and the end of its feed, which change with every commit.
 ///
-/// They are in a row of `mark` whose name contains the number. An open snapshot keeps every old
-/// version of a row, and a lookup reads all versions of its key, so the key has to change too.
-/// The value is the end of the feed, followed by the term of the holder that wrote it.
+/// They are in a row of the metadata table `mark` whose name contains the number. An open snapshot
+/// keeps every old version of a row, and a lookup reads all versions of its key, so the key has to
+/// change too. The value is the end of the feed, followed by the term of the lease holder that
+/// wrote it.
 struct CommitMark: Sendable {
     private static let prefix: SQL = "'commits/'::bytea"
     private static let isMark: SQL = "name > \(prefix) AND name < 'commits0'::bytea"
@@ -12,7 +13,7 @@ struct CommitMark: Sendable {
     var commits: Int = 0
     var feedEnd: UInt64 = 0
 
-    /// Selects the mark of a store. Its third column is the term.
+    /// Selects a store's commit count, the end of its feed and the term.
     static func query(store: Int) -> SQL {
         """
         SELECT substring(name FROM 9), substring(value FOR 8), substring(value FROM 9)
@@ -22,11 +23,11 @@ struct CommitMark: Sendable {
 
     /// The end of the feed, given the result of `query` and two columns of the lease row.
     static func feedEnd(_ rows: [Row], term: Int, arrival: UInt64) -> UInt64 {
-        // A holder of release 0.2.0 leaves the mark of an earlier term, and keeps the row exact.
+        // A holder of release 0.2.0 ignores this counter, and keeps the lease row exact instead.
         rows.first?.int(2) == term ? CommitMark(rows).feedEnd : arrival
     }
 
-    /// Replaces the mark with one that repeats the lease row.
+    /// Resets the counter to the values in the lease row.
     static func restart(in transaction: Transaction) {
         let store: SQL = transaction.store
         transaction.queue("DELETE FROM holdfast.mark WHERE store = \(store) AND \(isMark)")

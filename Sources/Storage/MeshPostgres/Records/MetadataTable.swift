@@ -2,7 +2,7 @@
 
 internal import MeshStore
 
-/// Local values that change in the same transaction as records. See `Change.mark`.
+/// The table `mark`: named, unreplicated values that change in the same transaction as records.
 struct MarkTable {
     let session: Session
 
@@ -25,7 +25,7 @@ struct MarkTable {
         ).map { $0.text(0) }.joined()
     }
 
-    /// Hashes, for each namespace, the marks `erased/SCOPE` that `Eraser.confirm` writes.
+    /// Hashes, for each namespace, the entries `erased/SCOPE` that `Eraser.confirm` writes.
     static func erasures(in transaction: Transaction) throws -> ErasureMarks {
         let rows: [Row] = try transaction.rows(
             """
