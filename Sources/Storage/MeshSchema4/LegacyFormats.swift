@@ -5,7 +5,7 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshTrust
 
-/// The signed header of a schema 4 commit. Its author's `life` is the old incarnation number.
+/// The signed header of a schema 4 commit. Its author's generation is the old incarnation number.
 struct LegacyHeader {
     let log: LogName
     let first: UInt64

@@ -30,7 +30,6 @@ package struct Schema4Migration {
     package struct Report: Sendable {
         /// Live versions, including tombstones, policies and content releases.
         package var records = 0
-        /// Application tokens.
         package var tokens = 0
         /// Revocations, as the old database counted them.
         package var revocations = 0

@@ -84,12 +84,12 @@ struct ScopeImport {
         translation.certificates[dot.author.node].map { policy.admits([$0], to: scope) } ?? false
     }
 
-    /// Stores a server's archive identity and the seals that its records depend on.
+    /// Stores a server's `ArchiveIdentity`, and the summary commits that order its logs.
     private func introduce(_ node: NodeID, ends: [Dot]) async throws {
         guard let certificate = translation.certificates[node] else { return }
         try store.certificates.add(certificate)
         guard policy.merge != .log else { return }
-        // A revoked identity may only have the seals that all of its revocations list.
+        // A revoked identity may only have the summaries that all of its revocations list.
         let cuts = Set(revocations.filter { $0.node == node }.map { $0.ends[scope] ?? [] })
         guard cuts.count <= 1 else { return }
         try await ingest(translation.seals(of: cuts.first ?? ends, in: scope, policy: policyID))

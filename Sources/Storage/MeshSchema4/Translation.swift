@@ -49,7 +49,7 @@ struct Translation {
             scope: scope, author: end.author, first: 1, count: 1, previous: .zero,
             root: Blake2b.hash([]), policy: policy)
         let openingID = opening.id(in: mesh)
-        // Naming its own log makes a version supersede the earlier logs that `seals` lists.
+        // A version whose context names its own log supersedes the earlier logs in `summaries`.
         let own = merge == .log ? [] : [Dot(author: end.author, sequence: 1)]
         let commits = records.map { old in
             let bytes = Record(
@@ -68,9 +68,9 @@ struct Translation {
         )
     }
 
-    /// Seals that prove one server's positions and put its logs in order.
+    /// Returns empty commits that list one server's logs in order, each with its last position.
     ///
-    /// In schema 4 a later incarnation superseded all earlier ones. Seals can express that, and
+    /// In schema 4 a later incarnation superseded all earlier ones. Summaries can express that, and
     /// they combine, so servers that know different log ends do not contradict each other.
     func seals(of ends: [Dot], in scope: Scope, policy: PolicyID) -> [CommitsMessage] {
         guard let node = ends.first?.author.node else { return [] }
@@ -79,7 +79,7 @@ struct Translation {
             Inheritance(life: $0.author.life, through: $0.sequence)
         }
         return Self.pairings(of: lineage).map { part in
-            // Named without the policy, which a server that converts a revocation may not know.
+            // The author is derived without the policy, which may be unknown for a revocation.
             let author = CommitHeader(sealing: part, of: archive.node, in: scope, policy: .builtIn)
                 .author
             let header = CommitHeader(
@@ -91,7 +91,7 @@ struct Translation {
         }
     }
 
-    /// Lists that each fit a seal. Seals are not transitive, so every two logs share a list.
+    /// Lists that each fit a summary. Summaries are not transitive, so every two logs share a list.
     private static func pairings(of lineage: [Inheritance]) -> [[Inheritance]] {
         if lineage.count <= CommitHeader.inheritsMax { return [lineage] }
         let half = CommitHeader.inheritsMax / 2
@@ -107,7 +107,7 @@ struct Translation {
             proof: CommitProof(noneOf: header), records: [])
     }
 
-    /// Revokes the server entirely, and its archive identity from the original cuts on.
+    /// Revokes the server entirely, and its archive identity from the original cutoffs on.
     func revocations(for old: LegacyRevocation) -> [Revocation] {
         let cuts = old.ends.flatMap { scope, ends in
             let seals = seals(of: ends, in: scope, policy: .builtIn)
