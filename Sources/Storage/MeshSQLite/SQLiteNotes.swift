@@ -4,7 +4,7 @@ internal import CSQLite
 internal import MeshSQL
 package import MeshStore
 
-/// Local notes in an SQLite file of their own.
+/// Stores a node's notes (its unreplicated key-value state) in an SQLite file of their own.
 package final class SQLiteNotes: NoteStore {
     private let pool: DatabasePool
     /// Why a corrupt file could not be replaced.
@@ -31,13 +31,12 @@ package final class SQLiteNotes: NoteStore {
         replacementFailure = nil
     }
 
-    /// Keeps a note; nil takes it away.
+    /// A nil value deletes the note.
     package func keep(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws {
         guard let value else { return try update(kind, removing: [name], keeping: []) }
         try keep(kind, [(name, value)])
     }
 
-    /// Keeps several notes at once.
     package func keep(_ kind: NoteKind, _ notes: [(name: [UInt8], value: [UInt8])]) throws {
         try update(kind, removing: [], keeping: notes)
     }
@@ -62,7 +61,7 @@ package final class SQLiteNotes: NoteStore {
         }
     }
 
-    /// Keeps a note where there is none of that name.
+    /// Leaves an existing note of that name unchanged.
     package func keepFirst(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
         try opened { pool in
             try pool.change { db in
@@ -73,7 +72,6 @@ package final class SQLiteNotes: NoteStore {
         }
     }
 
-    /// The notes of a kind, by name.
     package func all(_ kind: NoteKind) throws -> [(name: [UInt8], value: [UInt8])] {
         try opened { pool in
             try pool.look { db in
@@ -86,7 +84,7 @@ package final class SQLiteNotes: NoteStore {
         }
     }
 
-    /// The notes of a kind whose names begin so.
+    /// The notes of a kind whose names start with `prefix`.
     package func all(
         _ kind: NoteKind, of prefix: [UInt8]
     ) throws -> [(name: [UInt8], value: [UInt8])] {
@@ -158,6 +156,5 @@ package final class SQLiteNotes: NoteStore {
         }
     }
 
-    /// Closes the file.
     package func close() { pool.close() }
 }

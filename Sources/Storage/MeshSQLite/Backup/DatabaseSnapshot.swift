@@ -13,7 +13,7 @@ struct DatabaseSnapshot: BackupSource {
 
     func snapshot() throws -> StorageSnapshot? {
         if let corruption = corruptionGuard.corruption { throw corruption.error }
-        // The notes come first, so that they never claim more than the database holds.
+        // Copy the notes (local state) first, so that they are never newer than the database.
         let notes = try notes.serialized()
         guard let pages = try records.afterFullCheckpoint({ try corruptionGuard.beginSnapshot() })
         else {

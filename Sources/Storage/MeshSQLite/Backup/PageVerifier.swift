@@ -4,7 +4,7 @@
 struct PageVerifier {
     private static let pageSize = PageSum.pageByteCount
 
-    /// The latest pointer-map page, which tells the free pages among those after it.
+    /// The latest pointer-map page, which shows which of the following pages are free.
     private var map: [UInt8] = []
 
     /// Returns the number of the first corrupt page.

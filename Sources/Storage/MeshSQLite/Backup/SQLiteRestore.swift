@@ -10,7 +10,7 @@ internal import MeshTrust
 package enum SQLiteRestore {
     /// Throws unless a copy made by `sqlite3` is intact, and gives its pages their checksums.
     ///
-    /// - Parameter verifiesRecords: false if the records are sealed. The server verifies each
+    /// - Parameter verifiesRecords: false if the records are encrypted. The server verifies each
     ///   record as it reads it in any case.
     package static func adopt(
         _ path: String, as identity: DataDirectory.Identity, verifiesRecords: Bool
@@ -45,7 +45,8 @@ package enum SQLiteRestore {
         try SchemaProbe.check(path)
         try open(path) { db in
             try Meta.remove(db, "epoch")
-            // The original may have closed them, and a duplicate must not be cancelled twice.
+            // The original may have closed these gaps or issued more receipt numbers since the
+            // copy. A duplicate increment must not be cancelled twice.
             try Meta.remove(db, "mark/" + HistoryGaps.mark)
             try Meta.remove(db, "mark/" + SeriesAllocator.headerMark)
         }

@@ -2,7 +2,7 @@
 
 internal import CSQLite
 
-/// Joins the two writes that SQLite makes for each frame of the log into one for a transaction.
+/// Coalesces a transaction's writes to the write-ahead log, of which SQLite makes two per frame.
 ///
 /// The frame that ends a transaction empties the buffer, so nothing waits here when SQLite syncs or
 /// publishes a commit. A failed write stays in the buffer, because the transaction may continue.
@@ -58,7 +58,7 @@ struct FrameBuffer {
 
     mutating func noteTruncation(to size: Int64) { writtenEnd = min(writtenEnd, size) }
 
-    /// Drops the frames of a rolled-back transaction, whose place another connection may take.
+    /// Drops the frames of a rolled-back transaction. Another connection may reuse their offsets.
     mutating func endTransaction() {
         bytes.removeAll(keepingCapacity: true)
         isCommitting = false

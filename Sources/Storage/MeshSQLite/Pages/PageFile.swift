@@ -3,15 +3,13 @@
 internal import CSQLite
 internal import MeshStore
 
-/// One opening of a file, with the file of the layer below.
+/// An open file of `ChecksumVFS`, which wraps a file of the underlying VFS.
 final class PageFile {
-    /// What is looked at in a file.
     enum Kind {
-        /// The sums of its pages.
+        /// A database file, whose page checksums are written and verified.
         case pages(PageWatch)
-        /// The sums that SQLite has put into a write-ahead log.
+        /// A write-ahead log, whose frame checksums are verified.
         case log(LogFrames)
-        /// Nothing.
         case other
     }
 
@@ -23,7 +21,7 @@ final class PageFile {
     /// Whether SQLite must do without a write-ahead log, because it could not create one.
     let isImmutable: Bool
 
-    /// Takes an open file over, and the memory that it lies in.
+    /// Takes ownership of an open file and of its allocation.
     init(
         _ inner: UnsafeMutablePointer<sqlite3_file>, _ memory: UnsafeMutableRawPointer, kind: Kind,
         isReadOnly: Bool
@@ -157,7 +155,7 @@ final class PageFile {
     }
 
     private static func isIntact(_ page: UnsafeRawBufferPointer, at offset: Int64) -> Bool {
-        // A page that SQLite has passed over while the file grew was never written.
+        // A page that SQLite skipped while the file grew was never written, and is all zeros.
         PageSum.carried(by: page) == PageSum.of(page, number: number(offset))
             || page.allSatisfy { $0 == 0 }
             || PageGap.hasInterimSum(Array(page), number: Int(number(offset)))

@@ -47,7 +47,7 @@ final class WALIndex {
         header?.load(fromByteOffset: Self.saltOffset, as: (UInt32, UInt32).self)
     }
 
-    /// Implements `xShmLock`. `below` passes the call to the layer below.
+    /// Implements `xShmLock`. `forward` passes the call to the underlying VFS.
     func lock(_ locks: Range<Int32>, flags: Int32, below: () -> Int32) -> Int32 {
         if mode == .unshared { return SQLITE_OK }
         let isExclusive: Bool = flags == SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE

@@ -6,7 +6,7 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// Shows with one statement that many keys are new, as they are in an import or among orders.
+/// Checks with one statement that none of many keys exists, as is usual for imports and orders.
 struct AbsenceQuery {
     static let keysAtOnce: Int = 32
 

@@ -4,19 +4,18 @@ internal import CSQLite
 internal import Glibc
 internal import MeshStore
 
-/// A file whose room a start on a full disk can have.
+/// A file that reserves disk space, so that the server can start on a full disk.
 ///
-/// What is there could be read all the same, but SQLite needs some room for its log and the index
-/// of that before it reads anything.
+/// SQLite needs some space for its write-ahead log and that log's index even to read.
 struct Ballast {
-    /// Many times what the log and its index need for a start.
+    /// This is many times what one start needs.
     static let byteCount: off_t = 1 << 20
-    /// It is given up in such pieces: apps use up what is left over, and the next start needs some.
+    /// Space is released in pieces, because writes use up any surplus before the next start.
     private static let pieceByteCount: off_t = 32 << 10
 
     let path: String
 
-    /// Takes as much of its room as there is.
+    /// Grows the file to `byteCount`, or as far as the disk allows.
     func keep() {
         let file = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         guard file >= 0 else { return }
@@ -27,20 +26,20 @@ struct Ballast {
         }
     }
 
-    /// - Returns: whether there was a piece to give up.
+    /// Returns false if there is nothing left to release.
     private func dropPiece() -> Bool {
         var status = stat()
         return stat(path, &status) == 0 && status.st_size > 0
             && truncate(path, max(0, status.st_size - Self.pieceByteCount)) == 0
     }
 
-    /// Opens what needs room, with that of the ballast if there is no other.
+    /// Runs `open`. While it fails for lack of space, releases a piece and retries.
     func opening<T>(_ open: () throws -> T) throws -> T {
         do { return try open() } catch {
             let isFull =
                 switch StoreError(translating: error) {
                 case .diskFull: true
-                // The index of the log could not be made.
+                // SQLITE_IOERR_SHMSIZE: the index of the write-ahead log could not be created.
                 case .database(let code, _): code == SQLITE_IOERR | 19 << 8
                 default: false
                 }

@@ -2,8 +2,8 @@
 
 /// Decides when the write-ahead log is copied into the database, in rounds of about a second.
 ///
-/// A checkpoint costs four syncs, so many orders must share one. It cannot wait for ever, because a
-/// flipped bit can be corrected in the database file but not in the log.
+/// A checkpoint costs four syncs, so many transactions must share one. It cannot wait for ever,
+/// because a flipped bit can be corrected in the database file but not in the log.
 struct CheckpointSchedule {
     struct Round {
         /// Whether nothing was written since the previous round.

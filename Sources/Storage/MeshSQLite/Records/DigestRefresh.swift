@@ -5,10 +5,10 @@ internal import MeshReplication
 internal import MeshSQL
 internal import MeshStore
 
-/// Computes the digest nodes above leaves that changed.
+/// Recomputes the nodes of the logs' Merkle trees above the leaves that have changed.
 ///
-/// A write only marks its leaf; the hashes are computed when a comparison asks, for all the writes
-/// since together. The writer stores the result, a reader lays it over the stored trees.
+/// A write only marks its leaf in the table `dirty`. Hashes are computed in a batch when
+/// anti-entropy needs them. Until the result is persisted, readers overlay it on the stored trees.
 struct DigestRefresh {
     struct Place: Hashable, Comparable {
         let log: LogKey
@@ -22,7 +22,7 @@ struct DigestRefresh {
         func sum(_ hash: Digest) -> UInt64 { Sums.subtree(log, level, place: index, hash: hash) }
     }
 
-    /// What a changed log is now; nil for one that is gone.
+    /// The new state of a changed log. A removed log has nil in `logs`.
     struct Log {
         let frontier: UInt64
         let root: Digest
@@ -31,7 +31,6 @@ struct DigestRefresh {
     private(set) var hashes: [Place: Digest] = [:]
     private(set) var logs: [LogKey: Log?] = [:]
 
-    /// Nothing has changed.
     init() {}
 
     /// Computes every changed node of the snapshot.
@@ -45,9 +44,9 @@ struct DigestRefresh {
         for (log, indices) in leaves { try refresh(db, log, leaves: indices) }
     }
 
-    /// Stores the computed nodes and forgets what was marked.
+    /// Stores the computed nodes and empties the table `dirty`.
     func persist(_ db: Database) throws {
-        // In the order of the table: the same pages are written in every run, and each once.
+        // Primary key order writes each page once, and makes the writes deterministic.
         for (place, hash) in hashes.sorted(by: { $0.key < $1.key }) {
             let key: [SQLValue] = [
                 .int(place.log.scope), .int(place.log.author), .int(Int64(place.level)),
@@ -87,14 +86,14 @@ struct DigestRefresh {
             "SELECT frontier FROM log WHERE scope = ? AND author = ?", .int(log.scope),
             .int(log.author)
         ) { $0.sequence(0) }
-        // What lies beyond a gap is in leaves above the frontier: the nodes over them are computed
-        // now, since nothing marks them when the frontier arrives there.
+        // Records after a gap are in leaves beyond the frontier. Compute their ancestors now,
+        // because nothing marks those leaves again when the frontier reaches them.
         let height = DigestTree.height(of: frontier ?? 0)
         let last = leaves.last ?? 0
         let highest = DigestTree.height(of: max(frontier ?? 0, (last + 1) * DigestTree.leafSpan))
         var changed = leaves
         for level in stride(from: 1, through: highest, by: 1) {
-            // The leftmost node of each level too: a lower tree did not need it.
+            // Include the leftmost node of each level, which is new if the tree has grown.
             var parents: [UInt64] = [0]
             for index in changed where parents.last != index / DigestTree.fanOut {
                 parents.append(index / DigestTree.fanOut)
@@ -112,7 +111,7 @@ struct DigestRefresh {
         logs[log] = Log(frontier: frontier, root: root)
     }
 
-    /// The root alone, for a log whose root was lost.
+    /// Recomputes only the root, for a log whose stored root is lost.
     mutating func recompute(_ log: LogKey, _ frontier: UInt64, db: Database) throws {
         let height = DigestTree.height(of: frontier)
         let root =
@@ -127,7 +126,7 @@ struct DigestRefresh {
         DigestTree.hash(leaf: leaf, records: try live(db, log, leaf: leaf))
     }
 
-    /// The live records of a leaf that nothing speaks against.
+    /// The live records of a leaf, except those that the table `damage` lists for refetching.
     static func live(
         _ db: Database, _ log: LogKey, leaf: UInt64
     ) throws -> [(offset: UInt8, id: Digest)] {
@@ -136,7 +135,7 @@ struct DigestRefresh {
             .int(log.scope), .int(log.author), .sequence(first),
             .sequence(first + DigestTree.leafSpan - 1),
         ]
-        // A rotten index may lead to rows of another leaf.
+        // A corrupt index may lead to rows of another leaf.
         func offset(_ sequence: UInt64) -> UInt8? {
             sequence &- first < DigestTree.leafSpan
                 ? UInt8(exactly: sequence &- first) : nil
@@ -166,7 +165,7 @@ struct DigestRefresh {
         return doubted.isEmpty ? records : records.filter { !doubted.contains($0.offset) }
     }
 
-    /// The sixteen children of a node, computed ones before stored ones.
+    /// The hashes of a node's children. Recomputed ones take precedence over stored ones.
     func children(
         _ db: Database, _ log: LogKey, level: Int, index: UInt64
     ) throws -> [Digest] {
@@ -209,7 +208,7 @@ struct DigestRefresh {
         return place.sum(row.hash) == row.sum ? row.hash : try computed(db, place)
     }
 
-    /// What a node is by the level below it, where the stored one has rotted.
+    /// Recomputes a corrupt node from the level below it.
     private func computed(_ db: Database, _ place: Place) throws -> Digest {
         place.level == 0
             ? try Self.leafHash(db, place.log, leaf: place.index)

@@ -5,8 +5,9 @@ internal import MeshReplication
 internal import MeshSQL
 internal import MeshStore
 
-/// The leaves of digest trees that changed since the trees were computed: in the table `dirty`, and
-/// in memory so that most writes, which fall in a leaf that is marked already, cost no statement.
+/// Records in the table `dirty` which Merkle tree leaves have changed since they were hashed.
+///
+/// Most writes fall in a leaf that is marked already, and a cache saves them the statement.
 struct DirtyLeaves {
     private struct Leaf: Hashable {
         let log: LogKey
@@ -15,25 +16,22 @@ struct DirtyLeaves {
 
     private var marked: Set<Leaf> = []
     private var last: Leaf?
-    /// Changed leaves since digests were brought up to date.
     private(set) var count: Int
 
-    /// Begins with what the table holds.
     init(count: Int) { self.count = count }
 
-    /// The digests are up to date.
+    /// Call once the trees are stored and the table is empty.
     mutating func clear() { self = DirtyLeaves(count: 0) }
 
-    /// Forgets what a rollback has undone, or what was mended beside it.
+    /// Drops the cache after a rollback or a repair, and assumes that some leaf is dirty.
     mutating func forget() { self = DirtyLeaves(count: max(count, 1)) }
 
-    /// Keeps what is remembered between transactions within its limit.
     mutating func trim() {
         if marked.count > 16 * StoreLimits.cached { self = DirtyLeaves(count: count) }
     }
 
     mutating func mark(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
-        // The numbers of a rotten row may be any.
+        // A corrupt row may have any sequence number, including 0.
         let first = DigestTree.leaf(of: max(range.lowerBound, 1))
         for leaf in first...DigestTree.leaf(of: max(range.upperBound, 1)) {
             try mark(log, leaf * DigestTree.leafSpan + 1, db: db)
@@ -42,7 +40,7 @@ struct DirtyLeaves {
 
     mutating func mark(_ log: LogKey, _ sequence: UInt64, db: Database) throws {
         let leaf = Leaf(log: log, leaf: DigestTree.leaf(of: max(sequence, 1)))
-        // Most writes follow each other, and fall in the leaf of the one before.
+        // Consecutive writes usually fall in the same leaf.
         if leaf == last { return }
         last = leaf
         guard marked.insert(leaf).inserted else { return }

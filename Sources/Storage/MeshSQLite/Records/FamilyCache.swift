@@ -5,7 +5,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// The families that were read, and which of their logs have changed since.
+/// Caches log heads by family: the logs of one node in one scope, one per writer generation.
 ///
 /// A family gains a log with every reboot, so a change invalidates only the log that it touches.
 struct FamilyCache {
@@ -39,14 +39,12 @@ struct FamilyCache {
         entries[Self.family(of: log)]?.stale.insert(log.author.life)
     }
 
-    /// Records the new head of a log.
     mutating func advance(_ log: LogName, to head: LogHead) {
         let (name, life) = (Self.family(of: log), log.author.life)
         guard entries[name]?.family.heads[life] != nil else { return invalidate(log) }
         entries[name]?.family.set(life, head)
     }
 
-    /// Keeps to the limit.
     mutating func trim() {
         if entries.count > StoreLimits.cached { entries = [:] }
     }

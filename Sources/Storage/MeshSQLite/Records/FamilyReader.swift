@@ -56,8 +56,8 @@ struct FamilyReader {
         return heads
     }
 
-    /// Walks the smaller side: a node gains a life with each reboot for ever, and a shared scope
-    /// has logs of the whole fleet.
+    /// Picks the smaller table for the outer loop. A node gains a writer generation with each
+    /// reboot, and a shared scope has logs of the whole fleet.
     private func query(in scope: Int64) throws -> String {
         let hasFewerLogs = try db.first(
             """

@@ -11,7 +11,7 @@ struct FeedPage {
     private let position: FeedPosition
     private let limit: Int
     private var found: [FeedEntry] = []
-    /// Where the first table was cut off. Later entries would overtake its unread ones.
+    /// The lowest position at which a scan stopped early. Later entries would overtake unread ones.
     private var end: UInt64 = .max
 
     init(after position: FeedPosition, limit: Int) {

@@ -5,13 +5,13 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// The stored answers to requests, which are appended to their table and indexed in memory.
+/// Stores responses by idempotency key (the column `name`), with an index in memory.
 ///
-/// Names are random, so an index on disk would cost a page for each. This server's entries count up
-/// from 1 and its neighbours' down from -1, so that neither kind pushes out the other.
+/// Keys are random, so an index on disk would cost a page for each. This server's entries count up
+/// from 1 and its neighbours' down from -1, so that neither kind evicts the other.
 ///
 /// The index learns of a row when its transaction has committed. It may also list rows that are
-/// gone, because every lookup compares the name in the row.
+/// gone, because every lookup compares the key in the row.
 final class IdempotencyTable {
     private static let limit: Int64 = Int64(StoreLimits.idempotencyKeys)
 
@@ -22,7 +22,6 @@ final class IdempotencyTable {
     /// The rows of the open transaction, each with the committed row that it replaces.
     private var pending: [String: (number: Int64, replaced: Int64?)] = [:]
 
-    /// Builds the index, unless that is done.
     func load(_ db: Database) throws {
         if index != nil { return }
         var built = RowNumberIndex(count: try db.integer("SELECT count(*) FROM idempotency"))
@@ -36,12 +35,12 @@ final class IdempotencyTable {
         (index, committed, last) = (built, ends, ends)
     }
 
-    /// Returns nil also if the answer cannot be decoded.
+    /// Returns nil also if the entry cannot be decoded.
     func answer(named name: String, _ db: Database) throws -> StoredAnswer? {
         try find(name, db)?.answer
     }
 
-    /// The oldest of this server's answers; nil until one was dropped.
+    /// The oldest of this server's entries; nil until one has been evicted.
     func oldestAnswer(_ db: Database) throws -> StoredAnswer? {
         try load(db)
         guard last.own > Self.limit else { return nil }
@@ -50,7 +49,7 @@ final class IdempotencyTable {
         ) { Self.answer(in: $0) }.flatMap(\.self)
     }
 
-    /// Stores an answer as the newest of its kind, in the place of one with the same name.
+    /// Stores an entry as the newest of its kind, replacing any with the same key.
     func store(_ answer: StoredAnswer, named name: String, _ db: Database) throws {
         let old: Int64? = try find(name, db)?.number
         if let old { try db.run("DELETE FROM idempotency WHERE number = ?", .int(old)) }

@@ -7,12 +7,14 @@ internal import MeshRules
 internal import MeshSQL
 
 /// Reads the heads of the logs in one snapshot, with their holes and their evidence of forks.
+///
+/// A hole is a lost record before the head. A fork is two signed commits for one sequence number.
 final class LogHeadReader {
     private let db: Database
     private let caches: SQLiteCaches
     private let verifier: RowVerifier
     private let mesh: MeshID
-    /// The last result of `sealedLogs`, by scope. Callers tend to ask for it beside the heads.
+    /// The last result of `summarisedLogs`, by scope: the log ends that summary commits list.
     private var sealedEnds: [Int64: [Author: UInt64]] = [:]
 
     init(_ db: Database, caches: SQLiteCaches, verifier: RowVerifier, mesh: MeshID) {

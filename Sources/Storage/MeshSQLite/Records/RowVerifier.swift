@@ -47,7 +47,8 @@ final class RowVerifier {
         var isLive: Bool { gone == nil }
     }
 
-    /// Verifies a row: its checksum, its hash and its key. A corrupt row is added to `damage`.
+    /// Verifies a row: its checksum, its hash and its key. A corrupt row is added to
+    /// `corruptItems`.
     ///
     /// If only the checksum or the stored hash is corrupt, the record is still returned. A client
     /// that saw no value and then wrote the key would otherwise replace it on every server.
@@ -162,7 +163,7 @@ final class RowVerifier {
     /// The columns that `commit(_:_:)` reads.
     static let commitColumns = "first, last, header, signature, proof, parity, sum"
 
-    /// Verifies a commit's row. A corrupt row is added to `damage`.
+    /// Verifies a commit's row. A corrupt row is added to `corruptItems`.
     func commit(_ row: SQLRow, of log: LogName, _ key: LogKey) -> HeldCommit? {
         let (first, last) = (row.sequence(0), row.sequence(1))
         let (header, signature, proof) = (row.bytes(2), row.bytes(3), row.bytes(4))

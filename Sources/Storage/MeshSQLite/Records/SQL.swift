@@ -6,7 +6,7 @@ internal import MeshSQL
 internal import MeshStore
 
 extension SQLValue {
-    /// A number that is below 2^63 wherever it comes from: sequences, places, positions.
+    /// For sequence numbers, indexes and feed positions, which are always below 2^63.
     static func sequence(_ value: UInt64) -> SQLValue { .int(Int64(clamping: value)) }
     static func bits(_ value: UInt64) -> SQLValue { .int(Int64(bitPattern: value)) }
 
@@ -32,7 +32,7 @@ extension StoreError {
         if case .database(let code, _) = self { code & 0xff == SQLITE_BUSY } else { false }
     }
 
-    /// Whether the disk refused a write, which says nothing against the data on it.
+    /// Whether the disk refused a write, which does not imply corruption.
     var isWriteRefusal: Bool {
         guard case .database(let code, _) = self else { return self == .diskFull }
         return [SQLITE_READONLY, SQLITE_CANTOPEN].contains(code & 0xff)
@@ -47,7 +47,6 @@ extension StoreError {
         return .unavailable("\(message); descriptors or inodes may have run out")
     }
 
-    /// Any error of a transaction as one of ours.
     init(translating error: any Error) {
         switch error {
         case let error as SQLError where error.primaryCode == SQLITE_FULL: self = .diskFull

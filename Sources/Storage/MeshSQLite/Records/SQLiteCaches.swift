@@ -6,11 +6,13 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// Names and what was looked up by them: the writer's live as long as nothing is rolled back, a
-/// reader's as long as its snapshot, except for `Names`.
+/// Maps scopes and authors to their row IDs and back, and caches log heads and undo usage.
+///
+/// The writer's instance is valid until a rollback. A reader's lasts for one snapshot, except for
+/// `Names`, which its connection keeps.
 final class SQLiteCaches {
-    /// What stays true once it is committed: no scope is deleted, and no number is assigned twice.
-    /// An author's number is not among it, because a deleted author may return under a new one.
+    /// Mappings that never change once committed, because no scope is deleted and no ID is reused.
+    /// The map from author to ID is excluded, because a deleted author may return with a new ID.
     private struct Names {
         var scopeIDs: [Scope: Int64] = [:]
         var scopes: [Int64: Scope] = [:]
@@ -23,7 +25,7 @@ final class SQLiteCaches {
     private let reader: Database?
     private var authors: [Author: Int64] = [:]
     var families = FamilyCache()
-    /// How much is kept of each share of superseded records; nil as long as nobody has asked.
+    /// How many superseded records are retained under each quota; nil until first requested.
     var undoShares: [UndoShare: UndoUsage]?
 
     init() { reader = nil }
@@ -46,7 +48,6 @@ final class SQLiteCaches {
 
     func forgetAuthors() { (authors, names.authors) = ([:], [:]) }
 
-    /// Keeps to the limits.
     func trim() {
         if authors.count > StoreLimits.cached { forgetAuthors() }
         families.trim()

@@ -8,8 +8,8 @@ internal import MeshSQL
 internal import MeshStore
 internal import MeshTrust
 
-/// Applies changes of the rules, and what follows from them mechanically: positions of the feed,
-/// marks of changed digest leaves, sums over rows, counts of what is kept.
+/// Applies `StoreChange`s to the tables (see `Schema`), and maintains what derives from them: feed
+/// positions, dirty Merkle tree leaves, row checksums and record counts.
 final class SQLiteChanges {
     let caches = SQLiteCaches()
     var answers: IdempotencyTable = IdempotencyTable()
@@ -20,17 +20,16 @@ final class SQLiteChanges {
     var insertedBytes: Int = 0
     let trust: TrustDirectory
     let seal: RowSeal
-    /// What is saved with each change.
     var counters = StoredCounters()
-    /// The time of this transaction, which positions follow.
+    /// This transaction's wall-clock time, from which feed positions are derived.
     private(set) var wall: UInt64 = 0
     var dirty: DirtyLeaves
-    /// What came to live and what went, of this transaction.
+    /// This transaction's changes to the counts of live records.
     var tally = Tally.Delta()
     /// Whether this transaction has stored a record outside the mesh's own namespaces.
     var hasApplicationRecords = false
     var keys: ChangedKeys
-    /// Records that cuts took away, since it was asked.
+    /// The records that revocations have removed since `takeRevokedCount`.
     private var cutCount = 0
     var losersDropped = 0
 
@@ -45,7 +44,7 @@ final class SQLiteChanges {
         self.dirty = DirtyLeaves(count: dirty)
     }
 
-    /// Forgets what a rollback has undone, or what was mended beside it.
+    /// Drops all cached state after a rollback or a repair.
     func forget(_ counters: StoredCounters) {
         caches.forget()
         answers.didRollBack()
@@ -56,10 +55,8 @@ final class SQLiteChanges {
         keys.forget()
     }
 
-    /// The digests are up to date.
     func forgetDirty() { dirty.clear() }
 
-    /// Keeps what is remembered between transactions within its limits.
     func trim() {
         caches.trim()
         dirty.trim()
@@ -73,7 +70,7 @@ final class SQLiteChanges {
             case .insert(let record):
                 records.append(record)
                 if records.count == Self.rowsAtOnce { try insert(&records, db) }
-            // An answer touches no record, so the inserts around it can share a statement.
+            // This touches no record, so the inserts around it can share a statement.
             case .answer: try apply(change, db)
             case .remove(let log, let first):
                 try insert(&records, db)
@@ -96,7 +93,6 @@ final class SQLiteChanges {
         try keys.updateRuns(SQLiteSnapshot(db, caches: caches, trust: trust, seal: seal))
     }
 
-    /// Writes what a transaction has counted.
     func save(_ db: Database) throws {
         try tally.save(db, known: &liveCounts)
         try counters.save(db)
@@ -281,7 +277,7 @@ final class SQLiteChanges {
         return losersDropped
     }
 
-    /// - Returns: how many rows went.
+    /// Returns the number of removed rows.
     @discardableResult
     func remove(_ log: LogName, from first: UInt64, through last: UInt64, db: Database) throws
         -> Int
@@ -299,7 +295,7 @@ final class SQLiteChanges {
         return gone.count
     }
 
-    /// Tells followers of the feed that a key changed, and marks the leaf.
+    /// Updates the counts for a removed row and, if it was live, the feed and the dirty leaves.
     private func noteGone(_ row: Row, _ db: Database) throws {
         verified.remove(row.arrival)
         if let undo = row.undo { return count(undo, rows: -1, bytes: -row.byteCount) }
@@ -343,7 +339,7 @@ final class SQLiteChanges {
         let verifier = RowVerifier(db, caches: caches, trust: trust, seal: seal)
         place.merge = try verifier.signedMerge(at: place)?.rawValue ?? place.merge
         try keys.note(.other, key: name.utf8, in: key.scope, db)
-        // Whoever follows may have looked while its key did not show it.
+        // Give it a new feed position, because consumers may have missed it while it was corrupt.
         counters.advance(at: wall)
         try db.run(
             """
@@ -396,7 +392,7 @@ final class SQLiteChanges {
             let key = try caches.makeKey(db, log)
             try SQLiteMending.fill(key, range, db: db)
             try dirty.mark(key, range, db: db)
-        default: preconditionFailure("only what concerns holes comes here")
+        default: preconditionFailure("expected a change to holes")
         }
     }
 }

@@ -7,10 +7,10 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// The digests of all scopes as a comparison reads them: the tries in memory, with the nodes that
-/// are not stored yet.
+/// The in-memory digests that anti-entropy compares: each scope's trie of log roots, and the Merkle
+/// tree nodes that are not stored yet.
 struct SQLiteDigests {
-    /// Computing so many nodes again costs less than a transaction that stores them.
+    /// Recomputing this many nodes costs less than a transaction that stores them.
     private static let unsavedNodesMax: Int = 16
 
     private(set) var scopes: [Int64: ComparedLogs] = [:]
@@ -35,8 +35,8 @@ struct SQLiteDigests {
             unsaved = try DigestRefresh(db)
             try note(unsaved, db)
         }
-        // What an earlier process left is stored once, and the marks of a removed log would keep
-        // its author's row.
+        // Persist at once the dirty leaves of an earlier process, and those of a removed log, which
+        // would prevent the deletion of its author's row.
         let isFirst: Bool = exchange(&changesSeen, with: changes) == nil
         let isLarge: Bool = max(dirtyCount, unsaved.hashes.count) > Self.unsavedNodesMax
         guard isFirst || isLarge || unsaved.logs.values.contains(where: { $0 == nil }) else {
@@ -51,7 +51,7 @@ struct SQLiteDigests {
         return true
     }
 
-    /// Reads every log, once a process.
+    /// Loads the root of every log. This runs once per process.
     private mutating func build(_ db: Database) throws {
         var states: [Int64: [LogState]] = [:]
         var doubtful: [LogKey] = []
@@ -64,7 +64,7 @@ struct SQLiteDigests {
             """
         ) { row in
             let key = LogKey(scope: row.int(0), author: row.int(1))
-            // What a rotten row says is shown to nobody: the peer tells it again.
+            // Leave out a log with a corrupt head, so that a peer sends it again.
             guard let node: NodeID = row.fixed(2), Sums.isLog(key, row, from: 7) else {
                 return true
             }
@@ -81,7 +81,7 @@ struct SQLiteDigests {
         }
         try addNewScopes(db)
         areBuilt = true
-        // A root that rotted is computed again from the level below it.
+        // Recompute missing or corrupt roots from the level below them.
         for key in doubtful { try note(try DigestRefresh(rootOf: key, db), db) }
     }
 
@@ -94,7 +94,6 @@ struct SQLiteDigests {
         lastScopeID = rows.last?.id ?? lastScopeID
     }
 
-    /// Notes logs that changed.
     private mutating func note(_ refresh: DigestRefresh, _ db: Database) throws {
         try addNewScopes(db)
         let caches = SQLiteCaches()
@@ -112,7 +111,7 @@ struct SQLiteDigests {
     }
 }
 
-/// What a comparison reads.
+/// The queries of anti-entropy.
 extension SQLiteSnapshot {
     private static let usedScopes = """
         SELECT name FROM scope WHERE (EXISTS (SELECT 1 FROM log WHERE log.scope = scope.id)

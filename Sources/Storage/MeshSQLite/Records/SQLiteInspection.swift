@@ -7,22 +7,21 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// Looks whether what the database derives from its records still agrees with them: its indexes,
-/// its digest trees, the commits beside the rows.
+/// The part of a scrub that checks indexes, Merkle trees and commits against the records.
 ///
-/// Rot in one of these changes no row, so no sum shows it. A rotten entry of an index hides a
-/// record; a rotten place of a subtree makes two equal servers differ for ever.
+/// Row checksums cannot reveal these inconsistencies. A corrupt index entry hides a record, and a
+/// misplaced tree node makes two servers with equal records disagree for ever.
 struct SQLiteInspection {
-    /// A digest tree is not the one of its records.
+    /// A Merkle tree does not match its records.
     private(set) var areDigestsWrong = false
     /// A tombstone run hides a value from lists.
     private(set) var areRunsWrong = false
-    /// Beginnings and ends of logs whose commits are lost.
+    /// Lost first and last commits of logs, which can be restored from their second copies.
     private(set) var lostCommits: [LostCommit] = []
-    /// What only a peer can mend: records that no commit holds, ends of logs that are lost.
+    /// What only a peer can repair: records without a commit, and lost log heads.
     private(set) var damage: Set<Damage> = []
 
-    /// A commit whose own row is lost, with what the records that are here prove of it.
+    /// A commit whose row is lost, with a proof rebuilt from the stored records.
     struct LostCommit {
         let key: LogKey
         let header: CommitHeader
@@ -42,7 +41,7 @@ struct SQLiteInspection {
         }
     }
 
-    /// Looks at the commits that a scrub walks next.
+    /// Inspects up to `limit` commits. At the start of a scrub, it also checks every log's ends.
     init(_ snapshot: SQLiteSnapshot, after place: ScrubCursor, limit: Int) throws {
         let db = snapshot.db
         if place == .beginning {
@@ -74,7 +73,7 @@ struct SQLiteInspection {
     /// Whether each record of a commit is found in every index that it should be in.
     private static func isIndexed(_ part: Part, _ db: Database) throws -> Bool {
         var found: Set<UInt64> = []
-        // What an index holds SQLite reads from there: the row itself may say something else.
+        // SQLite reads indexed columns from the index, so join the table to compare them.
         let whole = """
             SELECT r.sequence FROM record AS r INDEXED BY record_dot
             JOIN record AS t NOT INDEXED ON t.arrival = r.arrival
@@ -96,7 +95,8 @@ struct SQLiteInspection {
             found.contains(first + UInt64($0))
         }
         guard isWhole else { return false }
-        // While an entry by place was lost, its record came again: the old row shows beside it.
+        // Check the other indexes. The last clause finds a duplicate row, which arises if a record
+        // is fetched again while its entry in `record_dot` is lost.
         var isFound = true
         try db.each(
             """
@@ -137,7 +137,7 @@ struct SQLiteInspection {
 
     // MARK: Commits
 
-    /// Records between a commit and the one before it, and after the last.
+    /// Finds records without a commit in the gap before this commit, and after it if it is last.
     private mutating func findStrays(around part: Part, _ db: Database) throws {
         let log = part.commit.header.log
         let before =
@@ -174,10 +174,9 @@ struct SQLiteInspection {
         }
     }
 
-    /// Ends of logs that have rotted, and ends whose commits are lost.
+    /// Finds corrupt log heads, and heads whose commit is lost.
     ///
-    /// The last commit of a log stands in two tables. Where one has lost it, and no peer has it,
-    /// nobody else could bring it back.
+    /// The head repeats the last commit's signed header, which may be its only other copy.
     private mutating func lookAtEnds(_ snapshot: SQLiteSnapshot) throws {
         let db = snapshot.db
         var rotten: [LogKey] = []
@@ -203,12 +202,12 @@ struct SQLiteInspection {
         }
         for (key, header, signature) in ends {
             let lost = try lost(key, header, signature: signature, snapshot: snapshot)
-            // What was superseded and dropped went with its commit.
+            // A commit is deleted on purpose once its records are superseded and dropped.
             if let lost, !lost.proof.isEmpty { lostCommits.append(lost) }
         }
     }
 
-    /// First commits of logs that have rotted: without one, nobody takes the rest of its log.
+    /// Finds lost first commits. Without its first commit, no peer accepts the rest of a log.
     private mutating func lookAtBeginnings(_ snapshot: SQLiteSnapshot) throws {
         let rows = try snapshot.db.rows(
             """
@@ -230,7 +229,7 @@ struct SQLiteInspection {
         }
     }
 
-    /// - Returns: nil where a commit is held there, or its author has not signed this one.
+    /// Returns nil if an intact commit overlaps the header's range, or the header is not authentic.
     private func lost(
         _ key: LogKey, _ header: CommitHeader, signature: Signature, snapshot: SQLiteSnapshot
     ) throws -> LostCommit? {
@@ -267,11 +266,10 @@ struct SQLiteInspection {
 
     // MARK: Digests
 
-    /// Whether the leaves of a commit's records, and the subtrees above them, are what the records
-    /// and the levels below lead to.
+    /// Whether the stored hashes of a commit's leaves and of their ancestors are correct.
     private static func isDigested(_ part: Part, _ db: Database) throws -> Bool {
         let log = part.key
-        // A changed leaf, its ancestors and the leftmost node of each level are computed anew.
+        // Skip what will be recomputed: dirty leaves, their ancestors and the leftmost nodes.
         var dirty = Set<UInt64>(
             try db.rows("SELECT leaf FROM dirty WHERE scope = ? AND author = ?", list: part.place) {
                 $0.sequence(0)
@@ -305,7 +303,7 @@ struct SQLiteInspection {
         return true
     }
 
-    /// A stored subtree; nil if it has rotted.
+    /// The stored hash of a tree node; nil if its row is corrupt.
     private static func subtree(
         _ log: LogKey, _ level: Int, index: UInt64, db: Database
     ) throws -> Digest? {

@@ -6,7 +6,7 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// Records by their keys.
+/// Lookups and scans by key. `gone IS NULL` selects the records that are not superseded.
 extension SQLiteSnapshot {
     func versions(of key: KeyName) throws -> [(held: HeldVersion, position: FeedPosition)] {
         guard let scope = try caches.scopeID(db, key.scope) else { return [] }

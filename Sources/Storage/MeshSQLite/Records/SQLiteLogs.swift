@@ -5,11 +5,12 @@ internal import MeshReplication
 internal import MeshSQL
 internal import MeshStore
 
-/// What is read to tell which logs are spent.
+/// Queries for finding the logs that digests omit: those that have no live record and are listed in
+/// a summary, which is a commit that states where a server's earlier logs end.
 enum SQLiteLogs {
-    /// The seals of a scope, without those that have rotted.
+    /// The intact summaries of a scope.
     static func seals(in scope: Int64, _ db: Database) throws -> [CommitHeader] {
-        // SQLite's numbers have a sign: the highest lives are the negative ones next to 0.
+        // Summaries have the highest generations (`life`), which are negative as signed integers.
         try db.rows(
             """
             SELECT log.author FROM log JOIN author ON author.id = log.author
@@ -18,7 +19,7 @@ enum SQLiteLogs {
         ) { LogKey(scope: scope, author: $0.int(0)) }.compactMap { try lastHeader(of: $0, db) }
     }
 
-    /// The header with which a log ends; nil if there is none, or it has rotted.
+    /// The header of a log's last commit; nil if it is missing or corrupt.
     static func lastHeader(of log: LogKey, _ db: Database) throws -> CommitHeader? {
         try db.first(
             "SELECT frontier, header, signature, head, sum FROM log WHERE scope = ? AND author = ?",
@@ -27,7 +28,7 @@ enum SQLiteLogs {
         .flatMap(\.self)
     }
 
-    /// Whether any record of a log lives. Its root says so, unless the log has changed since.
+    /// The stored Merkle root is zero without live records, but is stale if a leaf is dirty.
     static func hasLiveRecords(_ log: LogKey, _ db: Database) throws -> Bool {
         try db.first(
             """

@@ -8,7 +8,7 @@ internal import MeshSQL
 internal import MeshStore
 internal import MeshTrust
 
-/// What readers ask of a snapshot besides records and commits.
+/// Queries for the change feed, counts, forks and certificates. `Schema` explains the tables.
 extension SQLiteSnapshot {
     func feed(after position: FeedPosition, limit: Int) throws -> [FeedEntry] {
         var page = FeedPage(after: position, limit: limit)
@@ -71,15 +71,15 @@ extension SQLiteSnapshot {
             (name: $0.bytes(0), start: $0.sequence(1))
         }
         guard let index = epochs.firstIndex(where: { $0.name == epoch }) else { return nil }
-        // Whoever was told of what was lost with an epoch's end must look at everything anew.
+        // A cursor past the end of its epoch has seen changes that were lost, so it is refused.
         let end = try epochs[(index + 1)...].first?.start ?? StoredCounters.read(db).arrival
         guard position.column <= end else { return nil }
         let isBound = position.column == end || epochs.contains { $0.start == position.column }
         return try isBound || isTrace(position) ? position : nil
     }
 
-    /// Whether something stands at a position. Where nothing does it may be of a history that a
-    /// machine has lost which was put back to an earlier moment.
+    /// Whether any row has this feed position. If none has, the cursor may belong to a history that
+    /// was lost when the host was restored from a snapshot.
     private func isTrace(_ position: FeedPosition) throws -> Bool {
         let number = SQLValue.sequence(position.column)
         return try db.first(
@@ -176,93 +176,5 @@ extension SQLiteSnapshot {
         try db.first(
             "SELECT page_count * page_size FROM pragma_page_count(), pragma_page_size()"
         ) { Int($0.int(0)) } ?? 0
-    }
-}
-
-/// What the database counts, saved with each change.
-struct StoredCounters {
-    /// The last position of the feed.
-    var arrival: UInt64 = 0
-    /// The last stamp that was given.
-    var stamp = HybridTime(0)
-    /// What is kept of superseded records.
-    var undo: [UndoClass: UndoUsage] = [:]
-
-    static func read(_ db: Database) throws -> StoredCounters {
-        var counters = StoredCounters()
-        if let bytes = try Meta.get(db, "counters") { counters.fill(bytes) }
-        // Whatever rotted: no position is given twice.
-        let highest = try db.first(
-            """
-            SELECT max(coalesce((SELECT max(arrival) FROM record), 0),
-            coalesce((SELECT max(arrival) FROM notice), 0))
-            """
-        ) { $0.sequence(0) }
-        counters.arrival = max(counters.arrival, highest ?? 0)
-        return counters
-    }
-
-    mutating func add(rows: Int, bytes: Int, to undo: UndoClass) {
-        self.undo[undo, default: UndoUsage()].rows += rows
-        self.undo[undo, default: UndoUsage()].bytes += bytes
-    }
-
-    /// One more position, not below a floor.
-    mutating func advance(at wall: UInt64) {
-        arrival = FeedPosition(column: arrival).next(at: wall).column
-    }
-
-    private mutating func fill(_ bytes: [UInt8]) {
-        var reader = WireReader(bytes)
-        guard let arrival = try? reader.u64(), let stamp = try? reader.u64() else { return }
-        self.arrival = arrival
-        self.stamp = HybridTime(stamp)
-        for undo in UndoClass.allCases {
-            guard let rows = try? reader.u64(), let bytes = try? reader.u64() else { return }
-            self.undo[undo] = UndoUsage(rows: Int(clamping: rows), bytes: Int(clamping: bytes))
-        }
-    }
-
-    func save(_ db: Database) throws {
-        var writer = WireWriter(reserving: 64)
-        writer.u64(arrival)
-        writer.u64(stamp.value)
-        for undo in UndoClass.allCases {
-            writer.u64(UInt64(clamping: self.undo[undo]?.rows ?? 0))
-            writer.u64(UInt64(clamping: self.undo[undo]?.bytes ?? 0))
-        }
-        try Meta.set(db, "counters", value: writer.bytes)
-    }
-}
-
-/// Single values by name, each with a sum; one that has rotted is not there.
-enum Meta {
-    static func get(_ db: Database, _ name: String) throws -> [UInt8]? {
-        guard
-            let stored = try db.first(
-                "SELECT value FROM meta WHERE name = ?", .text(name), map: { $0.bytes(0) }),
-            stored.count >= 8
-        else { return nil }
-        let value = Array(stored.dropLast(8))
-        return Array(stored.suffix(8)) == sum(name, value) ? value : nil
-    }
-
-    static func set(_ db: Database, _ name: String, value: [UInt8]) throws {
-        try db.run(
-            "INSERT OR REPLACE INTO meta VALUES(?, ?)", .text(name),
-            .bytes(value + sum(name, value)))
-    }
-
-    static func remove(_ db: Database, _ name: String) throws {
-        try db.run("DELETE FROM meta WHERE name = ?", .text(name))
-    }
-
-    private static func sum(_ name: String, _ value: [UInt8]) -> [UInt8] {
-        var sum = RowSum()
-        sum.add(Array(name.utf8))
-        sum.add(value)
-        var writer = WireWriter()
-        writer.u64(sum.value)
-        return writer.bytes
     }
 }

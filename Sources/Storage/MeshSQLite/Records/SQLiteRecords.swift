@@ -10,7 +10,12 @@ package import MeshStore
 package import MeshTrust
 internal import Synchronization
 
-/// Records in SQLite: one writer, readers beside it, one process.
+/// The `RecordStore` on SQLite, for one process with one writer and concurrent snapshot readers.
+///
+/// A transaction alternates between `SQLiteLoader`, which loads what it reads, and `SQLiteChanges`,
+/// which applies its changes. It is durable before `perform` reports success, and a rollback drops
+/// the writer's caches. `ChecksumVFS` verifies each page and `RowVerifier` each row. A corrupt row
+/// is reported for repair; a corrupt page makes `CorruptionGuard` request a rebuild.
 package final class SQLiteRecords: RecordStore, PageMaintenance {
     /// The data directory's lock keeps other processes out, so every commit passes here.
     package let notifier: CommitNotifier = CommitNotifier()
@@ -26,10 +31,9 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     private let digests = Mutex(SQLiteDigests())
     private let corruptionGuard = AtomicLazyReference<CorruptionGuard>()
 
-    /// What only the writer touches.
     private struct Writer {
         var changes: SQLiteChanges?
-        /// The start that is still to be written, because the disk was full when it was made.
+        /// A lease that could not be saved at startup. The next transaction saves it.
         var unsaved: WriterLease?
         var reserve: SpaceReserve?
         /// The number of the current lease. No other process can take it.
@@ -38,10 +42,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
 
     /// Opens or creates the database.
     ///
-    /// - Parameters:
-    ///   - seal: that of its records; nil for none.
-    ///   - hasThread: whether transactions run on a thread of their own. In virtual time they run
-    ///     on the caller's: how many jobs meet in one transaction must not depend on the machine.
+    /// - Parameter hasThread: Whether transactions run on their own thread. The simulator runs them
+    ///   on the caller's, so that the batching of jobs is deterministic.
     package init(
         path: String, trust: TrustDirectory, seal: StorageSeal? = nil, hasThread: Bool = true,
         history: SchemaHistory = .released, isReadOnly: Bool = false
@@ -55,7 +57,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             let hasLog: Bool = isReadOnly && LocalDisk().size(of: path + "-wal") ?? 0 > 0
             watch.medium = isReadOnly ? .readOnly(hasLog: hasLog) : .writable
             pool = try ballast.opening {
-                // Four readers serve tasks, four long reads of the API, four lanes and event loops.
+                // Four each serve tasks, long API reads, and work queues with event loops.
                 try DatabasePool(
                     path: path, readerCount: 12, options: Schema.options(isReadOnly: isReadOnly))
             }
@@ -76,7 +78,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         if queue != nil { try guarded { try pool.openReaders() } }
     }
 
-    // MARK: The right to write
+    // MARK: The lease
 
     package func lease(
         _ start: @escaping @Sendable (StoredStart?) -> StartDecision
@@ -99,7 +101,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                     return lease
                 }
             } catch {
-                // A full disk is no error of the disk: what is there is read and told to others.
+                // On a full or read-only disk, the server still starts and serves its records.
                 let failure = StoreError(translating: error)
                 let isExpected: Bool = pool.isReadOnly && failure.isWriteRefusal
                 guard failure == .diskFull || isExpected else { throw failure }
@@ -234,10 +236,10 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         }
     }
 
-    /// Forgets pages that were read and are not in use; nobody waits for it.
+    /// Evicts unused pages from SQLite's caches, without waiting.
     package func forgetPages() { pool.releaseMemory() }
 
-    /// How many pages were met that are not what was written there.
+    /// How many page reads have failed their checksum.
     package var rottenPageCount: Int { watch.failureCount }
 
     package var diskCalls: DiskCalls { watch.calls }
@@ -264,7 +266,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         }
     }
 
-    /// Runs a transaction of housekeeping, unless the database is corrupt or the start unsaved.
+    /// Runs a transaction of housekeeping, unless the database is corrupt or the lease unsaved.
     ///
     /// - Parameter step: Returns whether it has changed anything.
     func housekeep(_ step: @Sendable (SQLiteChanges, Database) throws -> Bool) throws -> Bool {
@@ -331,7 +333,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     }
 
     package func close() {
-        // Whatever runs has ended then.
+        // Wait for the queued transactions.
         queue?.sync {}
         // The guard records a failure, and `detach` acts on it.
         try? corruptionGuard.load()?.checkPaths()
@@ -341,7 +343,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         try? corruptionGuard.load()?.unmarkLog()
         pool.close()
         corruptionGuard.load()?.detach()
-        // The log and its index are gone, and the next start needs their room.
+        // Reserve the space that the write-ahead log has freed for the next start.
         ballast.keep()
     }
 
@@ -381,7 +383,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         }
     }
 
-    /// Brings digests up to date where so many leaves have changed that a comparison would wait.
+    /// Refreshes the digests early if so many leaves are dirty that anti-entropy would stall.
     package func catchUp() throws {
         let dirty = writer.withLock { $0.changes?.dirty.count ?? 0 }
         if dirty > StoreLimits.dirtyLeaves { try consult { _ in } }

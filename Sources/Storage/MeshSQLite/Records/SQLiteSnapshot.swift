@@ -68,7 +68,7 @@ final class SQLiteSnapshot: RecordSnapshot {
         of log: LogName, after sequence: UInt64, limit: Int
     ) throws -> (commits: [HeldCommit], next: UInt64?) {
         guard let key = try caches.key(db, log) else { return ([], nil) }
-        // One that another has in the place of several may begin before the sequence.
+        // After a fork, a commit may begin before `sequence` and extend past it.
         let earliest = sequence - min(sequence, UInt64(CommitHeader.recordsMax))
         let rows = try db.rows(
             """
@@ -77,7 +77,7 @@ final class SQLiteSnapshot: RecordSnapshot {
             """, .int(key.scope), .int(key.author), .sequence(earliest), .sequence(sequence),
             .int(Int64(limit))
         ) { (first: $0.sequence(0), commit: verifier.commit($0, of: log, key)) }
-        // One that has rotted is a row too: what comes after it is no less there.
+        // Corrupt rows count towards the limit, so that they do not end the paging early.
         let next = rows.count < limit ? nil : rows.last.map { max($0.first, sequence + 1) }
         return (rows.compactMap(\.commit), next)
     }
@@ -110,7 +110,7 @@ final class SQLiteSnapshot: RecordSnapshot {
             isFull = isFull || records >= StoreLimits.recordsPerScrub
             return !isFull
         }
-        // Rotten numbers may be any: the walk only ever goes on.
+        // A corrupt row may hold any key, so make sure that the cursor only moves forwards.
         let last = walked.max { $0.numbers.lexicographicallyPrecedes($1.numbers) }
         let goesOn = last.map { place.numbers.lexicographicallyPrecedes($0.numbers) } ?? false
         return (commits, isFull && goesOn ? last : nil)

@@ -6,7 +6,8 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// How a process takes the database over.
+/// Reads the state that the previous process left, and records the start of this one. In the
+/// tables, `life` is the writer generation, and an epoch is one process's part of the change feed.
 enum SQLiteStart {
     static func judge(
         _ db: Database, _ start: (StoredStart?) -> StartDecision
@@ -26,7 +27,7 @@ enum SQLiteStart {
     private static func stored(_ db: Database, _ position: UInt64) throws -> StoredStart? {
         guard let node = try Meta.get(db, "node").flatMap({ NodeID($0) }) else { return nil }
         let life = try Meta.get(db, "life").map { Life(number($0)) }
-        // What SQLite has called malformed may have lost anything.
+        // `suspect` means that SQLite has reported corruption, so any write may be lost.
         let isWhole = try life != nil && Meta.get(db, "suspect") == nil
         return StoredStart(
             node: node, life: life ?? Life(0),
@@ -62,7 +63,7 @@ enum SQLiteStart {
         }
         try backfill.save(db)
         try Meta.set(db, "epoch", value: lease.start.epoch)
-        // Whoever follows since so many starts begins anew.
+        // Keep only recent epochs. A feed consumer with an older cursor has to resynchronise.
         try db.run(
             """
             DELETE FROM epoch WHERE name NOT IN
@@ -75,9 +76,8 @@ enum SQLiteStart {
             .sequence(lease.feed.column))
     }
 
-    /// Release 2662e05 names the idempotency entry of an increment `NAME SCOPE KEY`.
-    ///
-    /// - Returns: Whether there were any.
+    /// Converts the idempotency entries of increments from release 2662e05, which are named `NAME
+    /// SCOPE KEY`, to names with a hashed key. Returns whether there were any.
     static func hashCounterKeys(_ db: Database) throws -> Bool {
         let space = UInt8(ascii: " ")
         let rows = try db.rows("SELECT number, name FROM idempotency WHERE name GLOB '[~+]* * *'") {

@@ -3,14 +3,16 @@
 internal import MeshSQL
 internal import MeshStore
 
-/// The tables, and the settings under which SQLite keeps its promises.
+/// The tables, and the connection settings. A write changes all its tables in one transaction.
 ///
-/// Records lie in the order of arrival, which for each log is its own order. A row with `gone` was
-/// superseded by the place in `by_…`, and is kept for the day that this is gone itself; a row
-/// without lives. `node` holds the digest trees, `dirty` the leaves that changed since, `damage`
-/// the places that are part of no digest until they were fetched again. `beginning` repeats the
-/// first commit of each log, without which nobody takes the rest. Everything about one write
-/// changes in one transaction. `sum` is over the other columns of its row (`RowSum`).
+/// - `record` is ordered by `arrival`, the feed position. A live row has no `gone`. Any other was
+///   superseded at that position by the record in `by_…`, and is retained in case that is removed.
+/// - `batch` holds commits and `log` the heads of logs. `beginning` repeats each log's first
+///   commit, without which no peer accepts the rest.
+/// - `node` and `root` hold the Merkle trees, and `dirty` the leaves that have changed since.
+/// - `damage` lists the sequence numbers that digests omit until they are refetched.
+/// - `notice` holds the feed entries of removals, and `loser` the losing commits of forks.
+/// - The column `life` is a writer generation, and `sum` is the row's `RowChecksum`.
 enum Schema {
     /// The version that `tables` creates. Later versions are steps in `SchemaHistory`.
     static let baseline = 12
@@ -63,19 +65,18 @@ enum Schema {
             request BLOB NOT NULL, receipt BLOB NOT NULL);
         """
 
-    /// What every connection is set to before it is used.
     static func options(isReadOnly: Bool = false) -> Database.Options {
         var options = Database.Options(isReadOnly: isReadOnly) { db in
             PageLayer.reserve(db.handle)
             try db.execute(sql: "PRAGMA page_size = \(PageSum.pageByteCount)")
-            // What a transaction changes is to fit, or its pages are written more than once.
+            // A transaction's dirty pages should fit in the cache, or they are written repeatedly.
             let kibibytes = db.options.isReadOnly ? 2048 : 12_288
             try db.execute(sql: "PRAGMA cache_size = -\(kibibytes)")
             try db.execute(sql: "PRAGMA mmap_size = 0")
             // Erasure relies on freed cells and pages being zeroed, whenever they were freed.
             try db.execute(sql: "PRAGMA secure_delete = ON")
             if !db.options.isReadOnly {
-                // To set it again would be a write, which a full disk refuses.
+                // Setting it again would be a write, which fails on a full disk.
                 if try db.integer("PRAGMA auto_vacuum") != 2 {
                     try db.execute(sql: "PRAGMA auto_vacuum = incremental")
                 }

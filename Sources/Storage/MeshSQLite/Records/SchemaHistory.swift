@@ -9,7 +9,6 @@ package struct SchemaMigration: Sendable {
     package struct Transaction {
         let db: Database
 
-        /// Runs SQL statements.
         package func execute(_ sql: String) throws { try db.execute(sql: sql) }
     }
 
@@ -50,7 +49,7 @@ extension SchemaMigration {
                 PRAGMA writable_schema = RESET;
                 DROP INDEX idempotency_name;
                 """)
-        // Release 0.1.0 takes any other text than its own schema for corruption.
+        // Release 0.1.0 treats any other schema text than its own as corruption.
         step.undo = """
             DELETE FROM idempotency WHERE number NOT IN
                 (SELECT iif(max(number) > 0, max(number), min(number)) FROM idempotency GROUP BY name);
@@ -77,7 +76,6 @@ package struct SchemaHistory: Sendable {
     /// Each migration raises the version by one.
     package init(_ migrations: [SchemaMigration]) { self.migrations = migrations }
 
-    /// This history with further steps.
     package func appending(_ steps: [SchemaMigration]) -> Self { Self(migrations + steps) }
 
     /// Whether a database of a supported version can be used as it is.

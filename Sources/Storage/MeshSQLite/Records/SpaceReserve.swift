@@ -14,7 +14,7 @@ struct SpaceReserve {
     /// How long the write-ahead log may grow while space is scarce.
     private static let logBytesMax = 1 << 20
 
-    /// With this much free space, the writer asks again only after `uncheckedBytes`.
+    /// With this much free space, the writer measures again only after `uncheckedBytes`.
     private static let plentifulSpace = 1 << 30
     private static let uncheckedBytes = 4 << 20
     /// What a transaction is assumed to write besides its records.
@@ -36,7 +36,7 @@ struct SpaceReserve {
 
     mutating func noteWritten(_ byteCount: Int) { allowance -= byteCount }
 
-    /// Makes the next transaction ask, because other programs fill the disk too.
+    /// Makes the next transaction measure the free space, because other programs fill the disk too.
     mutating func invalidate() { allowance = 0 }
 
     var isScarce: Bool { files.freeSpace < Self.ampleSpace }

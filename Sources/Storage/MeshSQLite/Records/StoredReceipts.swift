@@ -5,10 +5,10 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// The receipts of a request that has a name, as they lie on disk until the name is forgotten.
+/// Encodes the receipts (the results of each write) of a request with an idempotency key.
 ///
-/// Most requests write keys that nothing else lives under, at places that follow each other. Such
-/// receipts are kept as one run: an import of a million rows would take 100 MB of them otherwise.
+/// Most writes leave one live version, at consecutive sequence numbers. Their receipts are
+/// run-length encoded; otherwise an import of a million rows would store 100 MB of them.
 enum StoredReceipts {
     private enum Flag {
         static let isNew: UInt8 = 1
@@ -16,13 +16,13 @@ enum StoredReceipts {
         static let isRun: UInt8 = 4
         static let hasValue: UInt8 = 8
         static let hasTag: UInt8 = 16
-        /// A trace, before the receipts.
+        /// Introduces a `RequestTrace`, which precedes the receipts.
         static let isTrace: UInt8 = 32
         static let hasNumber: UInt8 = 64
         static let optionalFields: UInt8 = hasValue | hasTag | hasNumber
     }
 
-    /// Receipts whose own place is all that lives, at places that follow each other.
+    /// Receipts with consecutive sequence numbers, each of which is its key's only live version.
     private struct Run {
         let first: Dot
         let isNew: Bool
@@ -84,7 +84,7 @@ enum StoredReceipts {
         return writer.bytes
     }
 
-    /// - Throws: for what a disk has made of them.
+    /// - Throws: if the bytes are corrupt.
     static func decode(
         _ bytes: [UInt8]
     ) throws(WireError) -> (receipts: [Receipt], trace: RequestTrace?) {

@@ -5,7 +5,7 @@ internal import MeshReplication
 internal import MeshSQL
 internal import MeshStore
 
-/// Finds structural damage that page checksums miss, such as a page that the disk never updated.
+/// Finds inconsistencies that page checksums miss, such as a page that the disk never updated.
 ///
 /// Each check throws `SQLITE_CORRUPT`, which leads to a rebuild.
 enum StructureCheck {

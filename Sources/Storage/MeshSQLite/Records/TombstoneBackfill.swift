@@ -8,8 +8,8 @@ internal import MeshStore
 /// Fills `TombstoneRuns` from records that were written while nothing maintained it: by an older
 /// release, or by a rebuild.
 ///
-/// The stored progress names the start that maintains the table. Every release records its start
-/// before it changes a record, so a start by an older one invalidates the table.
+/// The stored progress identifies the process start that maintains the table. Every release records
+/// its start before it changes a record, so a start by an older one invalidates the table.
 struct TombstoneBackfill {
     private static let name = "tombstone runs"
     /// Records that one transaction examines.

@@ -11,14 +11,14 @@ internal import Synchronization
 
 /// Builds a consistent database from whatever can be verified in a corrupt one.
 struct DatabaseRebuild {
-    /// What the corrupt database said it held.
+    /// What the corrupt database held according to its own metadata.
     private struct Expectation {
         /// Live records by scope number; nil if the stored counts are lost or unreliable.
         var liveCounts: [Int64: Int]?
         var hasLogHeads = false
     }
 
-    /// Damage repaired in one transaction.
+    /// How many corrupt items one transaction repairs.
     private static let repairBatch = 1024
 
     let target: String

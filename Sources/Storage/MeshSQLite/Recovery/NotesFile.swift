@@ -5,7 +5,7 @@ internal import Glibc
 internal import MeshSQL
 internal import MeshStore
 
-/// Opens the SQLite file of the notes, and replaces it if it is corrupt.
+/// Opens the SQLite file of the notes (unreplicated key-value state), and replaces a corrupt one.
 struct NotesFile {
     let path: String
     let disk: any DatabaseDisk
@@ -85,7 +85,7 @@ struct NotesFile {
     func readableRows() throws -> [[SQLValue]] {
         let pool: DatabasePool
         do { pool = try DatabasePool(path: path) } catch  where isCorruption(error) { return [] }
-        // Expiry rebuilds its timers only if all are gone, and would not miss a few.
+        // Drop all expiry timers. They are rebuilt if all are gone, but not if only some are.
         let filters: [String] =
             ["WHERE kind <> '\(NoteKind.expiry.rawValue)'"]
             + NoteKind.allCases.filter { $0 != .expiry }.map { "WHERE kind = '\($0.rawValue)'" }

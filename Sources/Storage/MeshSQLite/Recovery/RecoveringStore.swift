@@ -29,7 +29,6 @@ package struct RecoveringStore: NodeStorage {
     private static let lowSpace = SpaceReserve.byteCount + (64 << 10)
     private static let sufficientSpace = SpaceReserve.byteCount + (1 << 20)
 
-    /// The open store.
     package let store: Store
     /// What recent rebuilds saved and lost.
     package let journal: any RecoveryStatus

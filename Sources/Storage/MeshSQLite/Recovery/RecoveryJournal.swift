@@ -62,7 +62,7 @@ final class RecoveryJournal: RecoveryStatus {
         }
     }
 
-    /// Called before the log is sent, since the peer's frontier shows nothing afterwards.
+    /// Records that a peer lacks a log after `sequence`. Call before the log is sent to it.
     func noteUnreplicated(_ log: LogName, after sequence: UInt64) throws {
         guard missing.ownWrites[log] != nil else { return }
         try updateGaps(in: { $0 == log.scope }) { gaps in

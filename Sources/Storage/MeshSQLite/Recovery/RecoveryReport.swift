@@ -8,7 +8,7 @@ internal import MeshStore
 
 /// What one rebuild of the database saved and what it may have lost.
 struct RecoveryReport: Codable, Equatable, Sendable {
-    /// Sequence numbers without a record in one of this server's own logs.
+    /// Sequence numbers without a record in this server's log of the writer generation `life`.
     struct LogGaps: Codable, Equatable {
         let life: UInt64
         var ranges: [ClosedRange<UInt64>]

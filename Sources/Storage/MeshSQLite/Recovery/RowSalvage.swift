@@ -16,8 +16,8 @@ struct RowSalvage {
     private let db: Database
     private let root: RootDocument
     private let seal: RowSeal
-    /// Records whose identity is intact but whose content is not. The identity still proves the
-    /// other records of the same commit.
+    /// Records whose hash is intact but whose content is not. The hash still proves the other
+    /// records of the same commit.
     private(set) var corruptRecords: [LogKey: Set<UInt64>] = [:]
     /// Whether older versions of some pages were read.
     private(set) var usedFallback = false

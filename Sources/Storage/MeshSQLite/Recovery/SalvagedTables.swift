@@ -71,7 +71,7 @@ struct SalvagedTables {
 
     /// Marks commits without records and records without commits, so that peers resend them.
     ///
-    /// - Returns: The damage for the rules to repair, in log order.
+    /// - Returns: The corrupt items to repair, in log order.
     func markGaps(corruptRecords: [LogKey: Set<UInt64>]) throws -> [Damage] {
         var damage: [Damage] = []
         for (key, log) in try logs() {

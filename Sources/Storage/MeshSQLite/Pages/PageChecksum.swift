@@ -1,24 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The sum at the end of each page of a database file: it shows what a disk did to the page, and
-/// that a disk has answered with another page; no protection against a person.
+/// The checksum at the end of each database page, over its content and its page number.
 ///
-/// Four lanes, so that a page costs a fraction of a microsecond.
+/// It detects corruption and misdirected I/O, but not tampering. Four independent lanes keep the
+/// cost of a page to a fraction of a microsecond.
 enum PageSum {
-    /// The only size of page that our files have, in bytes.
+    /// All our databases have this page size.
     static let pageByteCount = 4096
-    /// What SQLite leaves free for the sum at the end of a page, in bytes.
+    /// The size of the checksum, which SQLite reserves at the end of each page.
     static let byteCount = 8
-    /// Where the sum stands in a page.
     static let offset = pageByteCount - byteCount
 
     private static let seeds: (UInt64, UInt64, UInt64) = (
         0x9e37_79b9_7f4a_7c15, 0xd6e8_feb8_6659_fd93, 0xe703_7ed1_a0b4_28db
     )
 
-    /// The sum of a page; `number` counts pages from 1.
+    /// Computes a page's checksum. Pages are numbered from 1.
     static func of(_ page: UnsafeRawBufferPointer, number: Int64) -> UInt64 {
-        precondition(page.count == pageByteCount, "a sum is over a whole page")
+        precondition(page.count == pageByteCount, "a checksum covers a whole page")
         func word(_ place: Int) -> UInt64 {
             UInt64(littleEndian: page.loadUnaligned(fromByteOffset: place, as: UInt64.self))
         }
@@ -40,21 +39,19 @@ enum PageSum {
         return sum
     }
 
-    /// The sum that a page carries.
     static func carried(by page: UnsafeRawBufferPointer) -> UInt64 {
         UInt64(littleEndian: page.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
     }
 
-    /// Whether a page carries the checksum of its content.
     static func matches(_ page: [UInt8], number: Int) -> Bool {
         page.withUnsafeBytes { carried(by: $0) == of($0, number: Int64(number)) }
             || PageGap.hasInterimSum(page, number: number)
     }
 
-    /// Corrects a single flipped bit; nil if the page has other damage.
+    /// Corrects a single flipped bit; nil if the page has other corruption.
     ///
-    /// Running the checksum backwards from its stored value gives each word the value it would
-    /// need if it alone were wrong. A correction is accepted if it is the only one of one bit.
+    /// Running the checksum backwards from its stored value gives each word the value it would need
+    /// if it alone were wrong. A correction is accepted if no other single-bit one exists.
     static func corrected(_ page: [UInt8], number: Int) -> [UInt8]? {
         let words = page.withUnsafeBytes { raw in
             (0..<pageByteCount / 8).map {
@@ -100,7 +97,7 @@ enum PageSum {
         return errors
     }
 
-    /// Every step can be undone, so that two pages which differ in one word never have one sum.
+    /// This step is invertible, so pages that differ in one word never have the same checksum.
     private static func mixed(_ state: UInt64, _ word: UInt64) -> UInt64 {
         let product = (state ^ word) &* 0xa076_1d64_78bd_642f
         return product ^ product >> 32

@@ -87,7 +87,7 @@ enum StockCopy {
         }
         try sync()
         var header = try file.read(pageSize, at: 0)
-        // Removes the traces of copying, so that later damage to this page leads to a rebuild.
+        // Removes the traces of copying, so that later corruption of this page leads to a rebuild.
         for offset in journalOffsets { header[offset] = writeAheadLog }
         header[cookieOffset + 2] |= 1
         try write(header, at: 0)

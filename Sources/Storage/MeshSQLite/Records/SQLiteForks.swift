@@ -8,9 +8,10 @@ internal import MeshSQL
 internal import MeshStore
 internal import MeshTrust
 
-/// What is kept beside records: evidence of forks, and the commits that lost them.
+/// Stores the evidence and the losing commits of forks. In a fork, an author has signed two commits
+/// for one sequence number.
 extension SQLiteChanges {
-    /// Keeps headers as evidence; the rules say which go for them.
+    /// Adds headers to a log's evidence, and retains only what `RecordTransaction` selects.
     func keepEvidence(_ log: LogName, _ headers: [SignedHeader], db: Database) throws {
         let key = try caches.makeKey(db, log)
         for one in headers {
@@ -40,12 +41,13 @@ extension SQLiteChanges {
         caches.families.invalidate(log)
     }
 
-    /// Keeps a commit that lost its place for its author, or what the author has done about it.
+    /// Stores a losing commit, so that its author can fetch it and rewrite its records. The author
+    /// itself passes no message, to record that it has done so.
     func keepLoser(
         _ name: Digest, of node: NodeID, _ message: CommitsMessage?, db: Database
     ) throws {
         let kept = try StoredLoser.read(name, seal, db: db)
-        // What has rotted, or is the author's own note, is as it was.
+        // A call without a message never replaces an existing row.
         if kept.isKnown, message == nil { return }
         let united = message.map { kept.message?.uniting($0) ?? $0 }
         try db.run(
@@ -63,7 +65,7 @@ extension SQLiteChanges {
 
 /// A row of the table `loser`.
 enum StoredLoser {
-    /// Whether something that lost its place is known, and what is kept of it.
+    /// Returns whether the row exists, and its commit if that is stored and intact.
     static func read(
         _ name: Digest, _ seal: RowSeal, db: Database
     ) throws -> (isKnown: Bool, message: CommitsMessage?) {

@@ -5,23 +5,20 @@ internal import Glibc
 internal import MeshStore
 internal import Synchronization
 
-/// A layer between SQLite and its files that puts a sum into each page and looks at it at each
-/// read, failing the read on a mismatch.
+/// An SQLite VFS shim that writes a checksum into each page, and fails a read that does not match.
 ///
-/// A row shows its own rot, but by an index SQLite searches: one bit in one entry can hide whole
-/// neighbours of it, and a server that does not see its own record writes another in its place.
-/// Pages of the write-ahead log carry a sum of SQLite's own, which SQLite looks at only after a
-/// crash; the layer looks at it at each read (`LogFrames`). Below it works the layer of the disk,
-/// or that of a simulated one.
+/// Row checksums do not protect indexes. One flipped bit in an index can hide many rows, and a
+/// server that misses its own record would reuse its sequence number. `WALFrames` verifies the
+/// write-ahead log. Files without a `PageMonitor` pass through unchanged.
 ///
-/// Source: sqlite.org, "The OS Interface or VFS"; "The Checksum VFS Shim" does the like.
+/// Source: sqlite.org, "The OS Interface or VFS"; "The Checksum VFS Shim" is similar.
 package enum PageLayer {
-    /// The layer below, SQLite's own before this one: files that nobody watches are its alone.
+    /// The name of the underlying VFS.
     fileprivate static let belowName = Mutex("unix")
 
-    /// Watches a file from its next opening on.
+    /// Enables checksums for later connections to a file, for as long as the monitor is retained.
     ///
-    /// - Throws: where the layer is not SQLite's default, or the path is none.
+    /// - Throws: if the VFS could not be registered, or the path is invalid.
     static func watch(_ path: String) throws(StoreError) -> PageWatch {
         guard isRegistered, let full = fullPath(path) else {
             throw .unusable("SQLite cannot open \(path) with page checksums")
@@ -39,29 +36,28 @@ package enum PageLayer {
         fullPath(path).flatMap(PageWatch.ofFile) != nil
     }
 
-    /// Puts the layer over another than the disk of the machine, by its name.
+    /// Replaces the underlying VFS, for example with a simulated disk.
     package static func put(over name: String) {
         _ = isRegistered
         belowName.withLock { $0 = name }
     }
 
-    /// The path under which SQLite opens a file.
     private static func fullPath(_ path: String) -> String? {
         guard let below else { return nil }
         var full = [CChar](repeating: 0, count: Int(below.pointee.mxPathname) + 1)
         let code = below.pointee.xFullPathname?(below, path, Int32(full.count), &full)
-        // A link on the way is no error.
+        // The mask also accepts SQLITE_OK_SYMLINK.
         guard let code, code & 0xff == SQLITE_OK else { return nil }
         return full.withUnsafeBufferPointer { $0.baseAddress.map { String(cString: $0) } }
     }
 
-    /// Has a new file leave room for the sums; call before anything is written.
+    /// Reserves space for the checksum in each page of a new file. Call before the first write.
     static func reserve(_ connection: OpaquePointer?) {
         var count = Int32(PageSum.byteCount)
         sqlite3_file_control(connection, "main", SQLITE_FCNTL_RESERVE_BYTES, &count)
     }
 
-    /// Whether a file that was read leaves room for the sums: without it they would overwrite rows.
+    /// Whether the file's pages reserve that space. Without it, checksums would overwrite rows.
     static func hasRoom(_ connection: OpaquePointer?) -> Bool {
         var count: Int32 = -1
         sqlite3_file_control(connection, "main", SQLITE_FCNTL_RESERVE_BYTES, &count)
@@ -90,7 +86,7 @@ package enum PageLayer {
     fileprivate static let methods: UInt = {
         let methods = UnsafeMutablePointer<sqlite3_io_methods>.allocate(capacity: 1)
         methods.initialize(to: sqlite3_io_methods())
-        // Without the third version's mapping of files: what is mapped is read by nobody.
+        // Version 3 adds memory mapping, which would bypass verification.
         methods.pointee.iVersion = 2
         setFileMethods(methods)
         setLockMethods(methods)
@@ -102,7 +98,7 @@ private var below: UnsafeMutablePointer<sqlite3_vfs>? {
     PageLayer.belowName.withLock { sqlite3_vfs_find($0) }
 }
 
-/// What SQLite hands back at each call: its own part first, then ours.
+/// A C-style subclass of `sqlite3_file` that points to a retained `PageFile`.
 private struct OpenFile {
     var base: sqlite3_file
     var handle: UnsafeMutableRawPointer?

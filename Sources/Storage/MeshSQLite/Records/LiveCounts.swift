@@ -4,23 +4,20 @@ internal import MeshCore
 internal import MeshSQL
 internal import MeshStore
 
-/// How many records live in each scope, kept with the records themselves: whoever asks for the
-/// state of a server with millions of them must not make it count.
+/// Maintains the number of live records in each scope, so that a status request needs no scan.
 ///
-/// The numbers lie among the single values, whose page each transaction writes anyway. Where one is
-/// missing or has rotted readers count, and the next change of the scope writes it anew.
+/// The counts are in the table `meta`, whose page every transaction writes anyway. If one is
+/// missing or corrupt, readers count the rows, and the next change to the scope rewrites it.
 enum Tally {
-    /// Changes of a transaction by scope; zero for a scope in which as many came as went.
+    /// The net changes of one transaction, by scope.
     struct Delta {
         private var live: [Int64: Int64] = [:]
 
-        /// One record more lives in a scope.
         mutating func add(_ scope: Int64) { live[scope, default: 0] &+= 1 }
 
-        /// One record less lives in a scope.
         mutating func remove(_ scope: Int64) { live[scope, default: 0] &-= 1 }
 
-        /// Writes what changed, after the records were.
+        /// Saves the changed counts. Call after the records are written.
         ///
         /// - Parameter known: The counts that earlier transactions have saved.
         mutating func save(_ db: Database, known: inout [Int64: Int64]) throws {
@@ -36,7 +33,6 @@ enum Tally {
         }
     }
 
-    /// How many records live in a scope.
     static func live(in scope: Int64, _ db: Database) throws -> Int {
         Int(clamping: try stored(scope, db) ?? counted(scope, db))
     }
@@ -46,8 +42,7 @@ enum Tally {
         try db.first("SELECT 1 FROM meta WHERE name LIKE 'live %' LIMIT 1") { _ in true } ?? false
     }
 
-    /// Counts every scope anew: after records were written anew, or were found where nobody had
-    /// seen them.
+    /// Recounts every scope from its rows, as after a rebuild.
     static func recount(_ db: Database) throws {
         let counts = try db.rows(
             "SELECT scope, count(*) FROM record WHERE gone IS NULL GROUP BY scope"

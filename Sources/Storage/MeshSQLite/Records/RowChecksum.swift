@@ -5,14 +5,12 @@ internal import MeshSQL
 internal import MeshRules
 internal import MeshStore
 
-/// A sum over a row's columns that shows a rotten bit; no protection against a person.
+/// A checksum over a row's columns, which takes a few nanoseconds.
 ///
-/// What people could forge is signed. A sum finds what a disk did to numbers and blobs that no
-/// signature covers, at a few nanoseconds a row.
+/// It detects corruption of columns that no signature covers. It does not detect tampering.
 struct RowSum {
     private var state: UInt64 = 0x9e37_79b9_7f4a_7c15
 
-    /// What was summed so far.
     var value: UInt64 { mix(state, 0xd6e8_feb8_6659_fd93) }
 
     private func mix(_ a: UInt64, _ b: UInt64) -> UInt64 {
@@ -52,7 +50,7 @@ struct RowSum {
     }
 }
 
-/// Where a record stands in the database's own numbers.
+/// Identifies a log by the row IDs of its scope and its author.
 struct LogKey: Hashable, Comparable {
     let scope: Int64
     let author: Int64
@@ -62,13 +60,14 @@ struct LogKey: Hashable, Comparable {
     }
 }
 
-/// The columns of a record that say where it stands and whether it lives.
+/// The columns of a record's row that its checksum covers.
 struct RecordPlace {
     let log: LogKey
     let sequence: UInt64
     let id: Digest
     var merge: UInt8
-    /// When it was superseded, for whom it is kept, and by what; nil if it lives.
+    /// For a superseded record: the feed position of that event, the quota under which it is
+    /// retained, and the log and sequence number of its successor.
     var gone: (number: UInt64, undo: UndoShare, by: LogKey, sequence: UInt64)?
 
     var sum: UInt64 {
@@ -87,7 +86,7 @@ struct RecordPlace {
     }
 }
 
-/// The sums of the other tables.
+/// The row checksums of the tables other than `record`.
 enum Sums {
     static func name(_ id: Int64, _ bytes: [UInt8]) -> UInt64 {
         var sum = RowSum()
@@ -108,8 +107,7 @@ enum Sums {
         return sum.value
     }
 
-    /// Whether a row of `log` is what was written: its columns `frontier, header, signature, head,
-    /// sum` from one on.
+    /// Verifies a row of `log`, with `frontier, header, signature, head, sum` starting at `column`.
     static func isLog(_ key: LogKey, _ row: SQLRow, from column: Int32) -> Bool {
         log(
             key, row.sequence(column), header: row.bytes(column + 1),

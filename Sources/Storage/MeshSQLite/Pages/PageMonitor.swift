@@ -3,7 +3,7 @@
 internal import MeshStore
 internal import Synchronization
 
-/// Counts the checksum failures of one database, across all of its connections.
+/// The state of `ChecksumVFS` for one database, which all of its connections share.
 final class PageWatch: Sendable {
     /// Whether the files can change.
     enum Medium {
@@ -24,7 +24,7 @@ final class PageWatch: Sendable {
 
     private static let all = Mutex<[String: Entry]>([:])
 
-    /// Must hear of every change to the main file before it is made.
+    /// These must be notified before every change to the main file.
     let snapshots = PageSnapshots()
     let calls = DiskCalls()
     private let path: String
@@ -40,7 +40,7 @@ final class PageWatch: Sendable {
         }
     }
 
-    /// Watches a file, named by its full path, from its next opening on.
+    /// Returns or creates the monitor for a full path. It applies to later connections.
     static func watching(_ path: String) -> PageWatch {
         all.withLock { all in
             if let watch = all[path]?.watch { return watch }
@@ -50,7 +50,7 @@ final class PageWatch: Sendable {
         }
     }
 
-    /// Who watches a file; nil for a file of somebody else.
+    /// Returns nil for a file that no store uses.
     static func ofFile(_ path: String) -> PageWatch? { all.withLock { $0[path]?.watch } }
 
     /// How many page reads have failed their checksum.

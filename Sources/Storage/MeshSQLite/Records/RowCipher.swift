@@ -5,22 +5,19 @@ internal import MeshCrypto
 internal import MeshSQL
 internal import MeshStore
 
-/// How the bytes of records lie in their rows: as they are, or sealed under a key that is not on
-/// the disk.
+/// Encrypts the bytes of records at rest. Without a cipher, it passes them through.
 ///
-/// A row's place, key and hash are not sealed, since SQLite finds its way by them.
+/// A row's log, sequence number, key and hash stay in plaintext, because lookups need them.
 struct RowSeal: Sendable {
     private let seal: StorageSeal?
 
-    /// - Parameter seal: nil for rows as they are.
     init(_ seal: StorageSeal?) { self.seal = seal }
 
-    /// Refuses a database whose records lie under another key, or under none: all its rows would
-    /// pass for rotten.
+    /// Throws unless the database uses this encryption key. With another, every row looks corrupt.
     func match(_ pool: DatabasePool, _ path: String) throws {
         let known = try pool.look { try Meta.get($0, "seal") }
         if known == seal?.name.array { return }
-        // Where that note has rotted rows tell.
+        // If the stored key ID is missing or corrupt, try to decrypt some rows.
         let some = try pool.look {
             try $0.rows("SELECT bytes FROM record LIMIT 64") { $0.bytes(0) }
         }
@@ -31,15 +28,13 @@ struct RowSeal: Sendable {
         try pool.change { try Meta.set($0, "seal", value: seal.name.array) }
     }
 
-    /// What is written for bytes of a record.
     func stored(_ bytes: [UInt8]) -> [UInt8] { seal?.seal(bytes) ?? bytes }
 
-    /// The bytes of a record; none where a box has rotted, so that the row is one that has rotted.
+    /// Returns no bytes for a corrupt ciphertext, so that the row fails verification.
     func opened(_ bytes: [UInt8]) -> [UInt8] {
         guard let seal else { return bytes }
         return seal.open(bytes) ?? []
     }
 
-    /// How many bytes lie in the row of a record of so many.
     func storedByteCount(_ count: Int) -> Int { seal == nil ? count : count + StorageSeal.overhead }
 }

@@ -8,9 +8,9 @@ internal import MeshSQL
 internal import MeshStore
 
 /// Restores what can be derived from other rows: digest trees, and the first and last commit of a
-/// log. Structural damage is left to `DatabaseRebuild`.
+/// log. Structural corruption is left to `DatabaseRebuild`.
 enum SQLiteMending {
-    /// Computes every digest tree from the records when digests are asked for next.
+    /// Discards every Merkle tree, so that it is recomputed from the records on its next use.
     static func forgetDigests(_ db: Database) throws {
         try db.run("DELETE FROM node")
         try db.run(
@@ -21,7 +21,7 @@ enum SQLiteMending {
         try db.run("INSERT OR IGNORE INTO dirty SELECT scope, author, 0 FROM log")
     }
 
-    /// Writes the row of a commit, with its sum.
+    /// Writes the row of a commit, and a second copy of the header if it is its log's first.
     static func write(
         _ header: CommitHeader, _ signature: Signature, proof: CommitProof,
         parity: LeafParity, of key: LogKey, db: Database
@@ -40,8 +40,7 @@ enum SQLiteMending {
             .int(key.author), .bytes(bytes), .bytes(signature.bytes))
     }
 
-    /// Writes the row of a commit anew from the beginning or the end of its log. Records that prove
-    /// it are whole again; others wait for a peer.
+    /// Rewrites a lost commit. Unless its records match its Merkle root, a peer must resend them.
     static func restore(_ lost: SQLiteInspection.LostCommit, _ db: Database) throws {
         let (key, header) = (lost.key, lost.header)
         try write(header, lost.signature, proof: lost.proof, parity: lost.parity, of: key, db: db)
@@ -57,7 +56,7 @@ enum SQLiteMending {
         }
     }
 
-    /// Has what lives in a range proven again.
+    /// Excludes the live records in a range from the digests, so that a peer resends their commit.
     static func doubt(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
         try db.run(
             """
@@ -67,7 +66,7 @@ enum SQLiteMending {
             .sequence(range.upperBound))
     }
 
-    /// Places are there again.
+    /// Removes a range from the sequence numbers that have to be refetched.
     static func fill(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
         try db.run(
             "DELETE FROM damage WHERE scope = ? AND author = ? AND sequence BETWEEN ? AND ?",

@@ -2,10 +2,10 @@
 
 internal import CSQLite
 
-/// The sums that SQLite puts into its write-ahead log, as one opening of the log sees them.
+/// Verifies the frames of the write-ahead log as one connection reads them.
 ///
-/// SQLite looks at them when it recovers, and then trusts the log. A page that has rotted there
-/// would get a valid checksum as it is copied into the file, so every read verifies it first.
+/// SQLite verifies their checksums only during recovery. A page that is corrupted in the log would
+/// get a valid page checksum at the next checkpoint, so every read verifies its frame first.
 ///
 /// Source: sqlite.org, "Database File Format", §4.1–4.3 (frames, checksums).
 final class LogFrames {
@@ -16,9 +16,9 @@ final class LogFrames {
     let watch: PageWatch
     var buffer = FrameBuffer()
     private weak var index: WALIndex?
-    /// Where the last header of a frame was written.
+    /// The offset of the frame header that was just written, or -1.
     private var lastHeader: Int64 = -1
-    /// Pages that were written again, in a transaction that goes on: their sums come as it ends.
+    /// Offsets of frames that the open transaction has overwritten. They get checksums at commit.
     private var isWithoutSum: Set<Int64> = []
 
     init(_ watch: PageWatch, index: WALIndex?) {
@@ -26,7 +26,6 @@ final class LogFrames {
         self.index = index
     }
 
-    /// Notes what was written to the log.
     func note(_ count: Int, at offset: Int64) {
         switch count {
         case Self.frameHeaderByteCount:
@@ -90,7 +89,7 @@ final class LogFrames {
             return sum == checksum(in: frame, at: 16)
         }
         guard frame.loadUnaligned(as: UInt32.self) != 0 else { return false }
-        // SQLite leaves salt and sum empty where an earlier frame is without a sum.
+        // SQLite leaves the salt and the checksum zero while an earlier checksum is pending.
         if frame[8..<frameHeaderByteCount].allSatisfy({ $0 == 0 }) { return true }
         // The words have the byte order of the machine that began the log.
         return matches(isBig: false) || matches(isBig: true)

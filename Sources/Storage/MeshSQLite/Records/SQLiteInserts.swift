@@ -7,9 +7,8 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// New rows of records. A statement opens the table and its four indexes, so rows share one.
+/// Inserts records in batches, because each statement has to open the table and its four indexes.
 extension SQLiteChanges {
-    /// Rows of one statement.
     static let rowsAtOnce = 32
 
     private static let columnCount = 13
@@ -40,7 +39,7 @@ extension SQLiteChanges {
             let row: [SQLValue] = records.count == 1 ? values : Array(values[columns])
             if try write(Self.insertOne, row, db: db) == 1 { continue }
             if isMany, try holds(record, at: arrivals[index], db) { continue }
-            // A row that has rotted claims the place, or the number.
+            // A corrupt row occupies this sequence number or this feed position.
             try remove(record.log, from: record.sequence, through: record.sequence, db: db)
             try discard(arrivals[index], db)
             guard try write(Self.insertOne, row, db: db) == 1 else {

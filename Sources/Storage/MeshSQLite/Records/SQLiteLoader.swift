@@ -8,15 +8,16 @@ internal import MeshSQL
 internal import MeshStore
 internal import MeshTrust
 
-/// Answers what the rules ask, with prepared statements: SQLite is in the same process, so a trip
-/// costs nothing and a set is a loop.
+/// Loads a `ReadSet`, the data that a transaction step has requested.
+///
+/// SQLite runs in this process, so a loop of prepared statements needs no batching.
 struct SQLiteFacts {
     private let snapshot: SQLiteSnapshot
     private let answers: IdempotencyTable
     private let rows: VerifiedRows
     private var db: Database { snapshot.db }
 
-    /// The writer passes the `answers` and `rows` that it keeps between transactions.
+    /// The writer passes the caches that it keeps between transactions.
     init(
         _ snapshot: SQLiteSnapshot, answers: IdempotencyTable = IdempotencyTable(),
         rows: VerifiedRows = VerifiedRows()
@@ -126,7 +127,7 @@ struct SQLiteFacts {
         }
     }
 
-    /// Ranges with the commits that reach beyond them; those that overlap or adjoin are merged.
+    /// Extends ranges to cover the commits that overlap them, and merges those that touch.
     private static func joined(
         _ ranges: [ClosedRange<UInt64>], _ commits: [CommitHeader]
     ) -> [ClosedRange<UInt64>] {
@@ -206,7 +207,7 @@ struct SQLiteFacts {
         return all
     }
 
-    /// Read once from all that is kept, and counted from then on.
+    /// Scans the superseded records once. `SQLiteChanges` then keeps the cached totals current.
     private func undoShares() throws -> [UndoShare: UndoUsage] {
         if let known = snapshot.caches.undoShares { return known }
         var shares: [UndoShare: UndoUsage] = [:]
@@ -245,7 +246,7 @@ struct SQLiteFacts {
         return all
     }
 
-    /// A place that is part of no digest and has a live record: its commit has rotted.
+    /// Live records, other than counter cells, whose signed commit is corrupt or lost.
     private func unproven(_ limit: Int) throws -> [KeptVersion] {
         try snapshot.verifier.records(
             """

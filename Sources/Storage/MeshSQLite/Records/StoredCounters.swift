@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshSQL
+internal import MeshStore
+
+/// The counters that are saved with each transaction.
+struct StoredCounters {
+    /// The last position of the feed.
+    var arrival: UInt64 = 0
+    /// The last timestamp that was issued.
+    var stamp = HybridTime(0)
+    /// How many superseded records are retained, so that a revocation or a fork can be undone.
+    var undo: [UndoClass: UndoUsage] = [:]
+
+    static func read(_ db: Database) throws -> StoredCounters {
+        var counters = StoredCounters()
+        if let bytes = try Meta.get(db, "counters") { counters.fill(bytes) }
+        // Never reuse a feed position, even if the stored counters are corrupt.
+        let highest = try db.first(
+            """
+            SELECT max(coalesce((SELECT max(arrival) FROM record), 0),
+            coalesce((SELECT max(arrival) FROM notice), 0))
+            """
+        ) { $0.sequence(0) }
+        counters.arrival = max(counters.arrival, highest ?? 0)
+        return counters
+    }
+
+    mutating func add(rows: Int, bytes: Int, to undo: UndoClass) {
+        self.undo[undo, default: UndoUsage()].rows += rows
+        self.undo[undo, default: UndoUsage()].bytes += bytes
+    }
+
+    /// Moves to the next feed position, for which the wall clock sets a lower bound.
+    mutating func advance(at wall: UInt64) {
+        arrival = FeedPosition(column: arrival).next(at: wall).column
+    }
+
+    private mutating func fill(_ bytes: [UInt8]) {
+        var reader = WireReader(bytes)
+        guard let arrival = try? reader.u64(), let stamp = try? reader.u64() else { return }
+        self.arrival = arrival
+        self.stamp = HybridTime(stamp)
+        for undo in UndoClass.allCases {
+            guard let rows = try? reader.u64(), let bytes = try? reader.u64() else { return }
+            self.undo[undo] = UndoUsage(rows: Int(clamping: rows), bytes: Int(clamping: bytes))
+        }
+    }
+
+    func save(_ db: Database) throws {
+        var writer = WireWriter(reserving: 64)
+        writer.u64(arrival)
+        writer.u64(stamp.value)
+        for undo in UndoClass.allCases {
+            writer.u64(UInt64(clamping: self.undo[undo]?.rows ?? 0))
+            writer.u64(UInt64(clamping: self.undo[undo]?.bytes ?? 0))
+        }
+        try Meta.set(db, "counters", value: writer.bytes)
+    }
+}
