@@ -3,7 +3,7 @@
 internal import MeshCore
 internal import MeshCrypto
 
-/// Derives stable identifiers.
+/// Derives stable identifiers by hashing.
 package enum Fingerprint {
     /// 32 hexadecimal digits that depend on every field and on the boundaries between them.
     package static func of(_ fields: [String], body: [UInt8] = []) -> String {
@@ -12,7 +12,7 @@ package enum Fingerprint {
     }
 }
 
-/// Where a bridge runs.
+/// Identifies a bridge by its mesh, site and name, and derives the names that it uses elsewhere.
 package struct BridgeIdentity: Sendable {
     package let meshID: String
     package let site: String
@@ -27,7 +27,7 @@ package struct BridgeIdentity: Sendable {
     /// The start of the CloudEvents `source` of every event of this mesh.
     package var eventSource: String { "holdfast://\(meshID)/" }
 
-    /// Marks a source's writes. It differs between sites that share one configuration file.
+    /// The origin tag on a source's writes. It differs between sites that share a configuration.
     package func origin(of source: String) -> String {
         String(source.prefix(46)) + "-" + Fingerprint.of([site, bridge, source]).prefix(16)
     }

@@ -32,7 +32,6 @@ package struct Template<Variable: LosslessStringConvertible & Equatable & Sendab
         parts.compactMap { if case .variable(let variable) = $0 { variable } else { nil } }
     }
 
-    /// The text, if it has no variables.
     package var constant: String? { variables.isEmpty ? prefix : nil }
 
     /// The text before the first variable.

@@ -86,7 +86,7 @@ package enum ColumnType: Equatable, Sendable, CustomStringConvertible {
 
     private static func isDigit(_ byte: UInt8) -> Bool { byte &- UInt8(ascii: "0") < 10 }
 
-    /// Returns the numbers in a text that has the form of `pattern`, in which `0` is any digit.
+    /// Returns the numbers in `text` if it matches `pattern`, in which `0` means any digit.
     private static func numbers(in text: ArraySlice<UInt8>, pattern: String) -> [Int]? {
         guard text.map({ isDigit($0) ? UInt8(ascii: "0") : $0 }).elementsEqual(pattern.utf8)
         else { return nil }

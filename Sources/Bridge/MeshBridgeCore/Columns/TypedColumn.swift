@@ -17,7 +17,7 @@ package struct TypedColumn: Sendable {
     package let name: String
     package let type: ColumnType
     let path: FieldPath
-    /// Whether the operator expects that all values can lack the field.
+    /// Suppresses the warning that no value has this field.
     let isOptional: Bool
 
     /// Changes whenever the column's contents would.
@@ -78,7 +78,7 @@ package struct TypedColumn: Sendable {
         }
     }
 
-    /// A field that is null is present.
+    /// Whether the value has this column's field. A JSON null counts as present.
     func hasField(in object: JSONObject?) -> Bool {
         guard let object else { return path == .value }
         var parents: [String] = path == .value ? ["value"] : path.names
@@ -107,7 +107,7 @@ package struct TypedColumn: Sendable {
             field = parent.members[name] ?? null
         }
         if field == null { return nil }
-        // The reason quotes no value, because logs are out of an erasure's reach.
+        // The error omits the value, because it is logged and a later erasure cannot clean logs.
         guard let text = JSONObject.scalar(of: field), let input = type.input(for: text) else {
             throw misfit("the field '\(path)' does not fit \(type) exactly")
         }

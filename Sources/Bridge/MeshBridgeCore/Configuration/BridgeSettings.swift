@@ -6,11 +6,14 @@ internal import MeshBasics
 internal import MeshCore
 internal import MeshYAML
 
-/// The configuration file of `meshbridge`.
+/// The configuration file of `meshbridge`, which connects a mesh to external systems.
+///
+/// A bridge runs connectors of two kinds: a sink delivers the mesh's change feed to a target, and a
+/// source writes a broker's messages or a table's rows into the mesh. This module holds their logic
+/// without I/O. Start with `DeliveryQueue` for sinks and `IntakeQueue` for sources.
 package struct BridgeSettings: Sendable {
     package let name: String
     package let mesh: MeshSettings
-    /// Where to serve metrics.
     package let metrics: (host: String, port: Int)?
     package let sinks: [SinkSettings]
     package let sources: [SourceSettings]
@@ -85,7 +88,7 @@ package struct BridgeSettings: Sendable {
         return all ?? []
     }
 
-    /// The sources whose writes a sink leaves out, because they came from the same broker.
+    /// The sources that read from the sink's broker. The sink skips their writes, to avoid a loop.
     package func sourcesEchoed(by sink: SinkSettings) -> [String] {
         guard !sink.echoes, let broker = sink.target.broker else { return [] }
         return sources.filter {
@@ -108,7 +111,7 @@ package struct MeshSettings: Sendable {
     package let urls: [String]
     package let tokenFile: String?
     package let caFile: String?
-    /// Holds status, progress and dead letters.
+    /// The namespace in which the bridge stores its status, progress and dead letters.
     package let namespace: String
 
     init(_ section: inout Section) throws {
@@ -179,7 +182,7 @@ package struct SourceSettings: Sendable {
     package let mapping: Mapping
     /// The durability that a write needs before its message is acknowledged.
     package let ack: String?
-    /// How many keys are written at a time.
+    /// How many keys are written concurrently.
     package let concurrency: Int
 
     init(_ section: inout Section, name: String, stateNamespace: String) throws {

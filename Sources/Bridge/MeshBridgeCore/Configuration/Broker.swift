@@ -26,7 +26,7 @@ package struct Broker: Sendable {
         let tls: (name: String, port: Int)
     }
 
-    /// Never empty. They are alternatives.
+    /// The servers to try in turn. There is at least one.
     package let addresses: [Address]
     package let usesTLS: Bool
     package let credentials: Credentials
@@ -59,11 +59,10 @@ package struct Broker: Sendable {
         }
     }
 
-    /// The address for an attempt to connect.
     package func address(attempt: Int) -> Address { addresses[attempt % addresses.count] }
 }
 
-/// The settings for authentication in both directions.
+/// How the bridge authenticates itself, and how it verifies the server.
 package struct Credentials: Sendable {
     package let username: String?
     package let passwordFile: String?

@@ -10,7 +10,7 @@ package struct KafkaSettings: Sendable {
     package let broker: Broker
     /// Further librdkafka properties.
     package private(set) var options: [(name: String, value: String)]
-    /// Whether a sink follows each deletion and erasure with a record that has no value.
+    /// Whether a sink sends a Kafka tombstone (a null value) after each deletion and erasure.
     package let sendsTombstones: Bool
 
     package func option(_ name: String) -> String? { options.last { $0.name == name }?.value }

@@ -3,7 +3,7 @@
 package struct MQTTSettings: Sendable {
     package let broker: Broker
     package let version: MQTTVersion
-    /// Nil selects a derived name.
+    /// If this is nil, `BridgeIdentity.clientName` provides the id.
     package let clientID: String?
 
     init(_ section: inout Section) throws {
@@ -18,7 +18,6 @@ package struct MQTTSettings: Sendable {
     }
 }
 
-/// How an MQTT sink publishes.
 package struct MQTTPublishing: Sendable {
     package let topic: Route
     package let retains: Bool
@@ -57,7 +56,6 @@ package struct MQTTPublishing: Sendable {
     }
 }
 
-/// What an MQTT source subscribes to.
 package struct MQTTSubscription: Sendable {
     package let filters: [String]
     /// The maximum means that the session never expires.

@@ -51,8 +51,8 @@ extension Mapping {
         }
     }
 
-    /// A query reads `{price: {gt: 0}}` as `{price.gt: 0}`. Here that typo would discard data, so
-    /// only operators may stand under a field.
+    /// Allows only operators under a field. A query reads `{price: {gt: 0}}` as `{price.gt: 0}`,
+    /// and in a filter that typo would silently discard data.
     private static func requireOperators(in node: YAMLNode, under field: String?) throws {
         for item in node.sequence ?? [] { try requireOperators(in: item, under: field) }
         for entry in node.mapping ?? [] {

@@ -6,12 +6,12 @@ package struct PostgresSourceSettings: Sendable {
     package let credentials: Credentials
     package let schema: String
     package let table: String
-    /// Empty for all columns.
+    /// The columns to mirror. An empty list selects all of them.
     let columns: [String]
     /// A publication that the operator maintains.
     let publication: String?
     let walWarningBytes: UInt64
-    /// Changes with every setting that affects the records.
+    /// A hash of the settings that affect the mirrored records.
     let version: String
 
     init(_ section: inout Section) throws {
@@ -42,7 +42,7 @@ package struct PostgresSourceSettings: Sendable {
         table.columns.filter { columns.isEmpty || columns.contains($0.name) }
     }
 
-    /// Refuses a mapping that does not make each row a record of its own.
+    /// Throws unless the mapping gives each row its own record.
     func validate(_ mapping: Mapping, in section: Section) throws {
         guard mapping.operation == .put else {
             throw section.failure("operation", "must be put, because the records mirror a table")

@@ -10,7 +10,8 @@ package struct RabbitMQSettings: Sendable {
     package let queue: String?
     /// Patterns that bind the queue to the exchange.
     package let bindings: [String]
-    /// Whether a sink publishes an event before the previous one of its scope is confirmed.
+    /// Whether a sink publishes an event before the broker has confirmed the previous event of the
+    /// same scope (a namespace, or one site's part of it).
     package let isPipelined: Bool
 
     init(_ section: inout Section, isSink: Bool = false) throws {

@@ -12,7 +12,6 @@ struct Section {
     private let directory: String
     private var known: [String] = []
 
-    /// Reads a whole document.
     static func read<Value>(
         _ yaml: String, directory: String, wasUTF8: Bool,
         with body: (inout Section) throws -> Value
@@ -48,7 +47,7 @@ struct Section {
         self.directory = directory
     }
 
-    /// Runs `body`, and then refuses any setting that it did not ask for.
+    /// Runs `body`, and then rejects any setting that it did not read.
     private func read<Value>(with body: (inout Section) throws -> Value) throws -> Value {
         guard node.mapping != nil else { throw failure(nil, "must be a mapping of settings") }
         if let indented = names.first(where: { $0.hasPrefix("\u{a0}") }) {
@@ -72,7 +71,7 @@ struct Section {
         }
     }
 
-    /// Identifies the content of all settings but the named ones.
+    /// Returns a hash of all settings except the ignored ones.
     func fingerprint(ignoring ignored: Set<String>) -> String {
         let entries = names.filter { !ignored.contains($0) }.sorted().compactMap(entry)
         return Fingerprint.of(entries.flatMap { [$0.key, $0.value] }.map(Self.content))
@@ -130,7 +129,6 @@ struct Section {
         return values
     }
 
-    /// Reads a value that `parse` validates.
     mutating func optional<Value>(_ name: String, parse: (String) throws -> Value) throws -> Value?
     {
         try text(name).map { text in try checking(name) { try parse(text) } }

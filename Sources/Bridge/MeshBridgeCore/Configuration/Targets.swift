@@ -45,7 +45,7 @@ package enum SinkTarget: Sendable {
     }
 }
 
-/// Where a source receives. The last value names its position at the broker; nil derives a name.
+/// Where a source reads. If `consumer` or `group` is nil, the bridge derives a name.
 package enum SourceTarget: Sendable {
     case postgres(PostgresSourceSettings)
     case nats(NATSSettings, subject: String?, consumer: String?)

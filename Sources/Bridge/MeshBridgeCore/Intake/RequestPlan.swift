@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Divides a source's writes into requests, and those into lanes that run concurrently.
+/// Divides a source's writes into requests, and the requests into queues that run concurrently.
 package struct RequestPlan: Sendable {
     package typealias Request = [(position: Int, write: MappedWrite)]
 
     private static let writesMax = 1000
-    /// Leaves room below the server's 960 KiB for what a record takes besides its key and value.
+    /// Stays below the server's limit of 960 KiB, to allow for the overhead of each record.
     private static let bytesMax = 700 << 10
 
     private let concurrency: Int
     private let sharesRequests: Bool
 
-    /// - Parameter sharesRequests: false for a broker. An idempotency key covers a whole request,
-    ///   and a broker does not redeliver messages in the same groups.
+    /// - Parameter batchesWrites: must be false for a broker, because an idempotency key covers a
+    ///   whole request, and a broker does not redeliver messages in the same groups.
     package init(concurrency: Int, sharesRequests: Bool) {
         (self.concurrency, self.sharesRequests) = (concurrency, sharesRequests)
     }
 
-    /// Writes to one key share a lane, which keeps their order.
+    /// Writes to the same key go into the same queue, which preserves their order.
     func lanes(for writes: Request) -> [[Request]] {
         let chains: [[Request]]
         if sharesRequests {
@@ -43,7 +43,8 @@ package struct RequestPlan: Sendable {
                 switch member.write.effect {
                 case .put(let body, _): body.count + member.write.key.utf8.count
                 case .delete: member.write.key.utf8.count
-                // An increment needs its own idempotency key, and a patch has its own route.
+                // These are sent alone: an increment needs its own idempotency key, and a patch
+                // uses another endpoint.
                 case .increment, .patch: bytesMax
                 }
             if size >= room || requests.last?.count == writesMax {

@@ -10,9 +10,9 @@ package struct WriteGrants: Sendable {
         namespaces = Set(parsed.filter { $0.count > 1 && $0[1] != "r" }.map { String($0[0]) })
     }
 
-    /// Throws if a source could store no record or no dead letter.
+    /// Throws unless a source may write both its records and its dead letters.
     ///
-    /// - Parameter target: nil if each message chooses its namespace.
+    /// - Parameter target: the records' namespace, or nil if it depends on the message.
     package func require(target: String?, letters: String) throws(BridgeError) {
         if namespaces.contains("*") { return }
         for case let name? in [target, letters] where !namespaces.contains(name) {

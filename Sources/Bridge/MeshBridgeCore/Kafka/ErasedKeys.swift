@@ -2,7 +2,8 @@
 
 internal import MeshAPI
 
-/// Collects the keys of a partition whose last record an erasure covers.
+/// Scans a Kafka partition for keys whose latest record was erased (permanently removed) from the
+/// mesh, so that the sink can send tombstones for them.
 package struct ErasedKeys: Sendable {
     private static let countMax = 50_000
 

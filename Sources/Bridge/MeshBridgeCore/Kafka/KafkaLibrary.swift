@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a build of librdkafka cannot do.
+/// Detects settings that the installed build of librdkafka does not support.
 package struct KafkaLibrary: Sendable {
     private static let firstWithCorrectNonce: Int32 = 0x0206_0100
     private static let remedy = "see 'A current librdkafka' in the manual"
@@ -28,7 +28,7 @@ package struct KafkaLibrary: Sendable {
         throw BridgeError("Kafka: this build of \(name) has no OIDC; \(Self.remedy)")
     }
 
-    /// Why some brokers refuse a correct password.
+    /// Returns a warning if the library's SCRAM bug can make a broker reject a correct password.
     package func loginWarning(for settings: KafkaSettings) -> String? {
         let mechanism = settings.option("sasl.mechanism") ?? settings.option("sasl.mechanisms")
         guard version < Self.firstWithCorrectNonce, mechanism?.hasPrefix("SCRAM") == true else {

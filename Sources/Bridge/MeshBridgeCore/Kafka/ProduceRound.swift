@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Derives the outcomes of deliveries from the reports on their Kafka records.
+/// Tracks librdkafka's delivery reports for a group of events, and derives each event's outcome.
 package struct ProduceRound: Sendable {
     package enum Failure: Equatable, Sendable {
-        /// The broker blames a record, but fails its whole record batch.
+        /// One record is invalid, but the broker fails the whole record batch that contains it.
         case invalid(String)
         /// No record is at fault, as with a missing permission or a timeout.
         case unavailable(String)
@@ -21,7 +21,7 @@ package struct ProduceRound: Sendable {
         var failure: Failure?
     }
 
-    /// By the delivery's index. A deletion can have two records.
+    /// Keyed by the delivery's index. A deletion can have two records: its event and a tombstone.
     private var entries: [Int: Entry] = [:]
     package private(set) var pending = 0
     package private(set) var firstFailure: Failure?
@@ -42,14 +42,14 @@ package struct ProduceRound: Sendable {
         firstFailure = firstFailure ?? failure
     }
 
-    /// The deliveries that must be sent alone to learn which of them the broker blames.
+    /// The deliveries to resend one at a time, to find out which of them is invalid.
     package var suspects: [Int] {
         guard entries.count > 1 else { return [] }
         return entries.compactMap { if case .invalid = $0.value.failure { $0.key } else { nil } }
     }
 
-    /// A delivery stays unconfirmed after an unconfirmed one of its key. Otherwise the repetition
-    /// of the older state would be the key's last record.
+    /// A delivery stays unconfirmed if an earlier one with the same key is unconfirmed. Otherwise
+    /// only the older value would be resent, and would become the key's latest record.
     package func writeOutcomes(to report: inout SendReport) {
         var blockedKeys: Set<String> = []
         for (index, entry) in entries.sorted(by: { $0.key < $1.key }) {

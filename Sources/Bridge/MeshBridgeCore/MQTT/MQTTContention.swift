@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Notices that another client uses the same client id, and leaves the session to it for a while.
+/// Detects that another client uses the same client id, and then backs off for a while.
 ///
 /// A broker drops the older connection, so two clients that reconnect at once would both starve.
-/// Many brokers give no reason, and repeated drops between successful connections are the sign.
+/// Many brokers give no reason, so repeated drops without a failed connection attempt count too.
 package struct MQTTContention: Sendable {
     private static let dropsMax = 3
     private static let interval = Duration.seconds(30)

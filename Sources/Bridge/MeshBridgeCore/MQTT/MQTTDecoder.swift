@@ -44,7 +44,6 @@ package struct MQTTDecoder: Sendable {
     }
 }
 
-/// The properties of a packet that this client uses.
 struct MQTTProperties {
     var integers: [Int: Int] = [:]
     var contentType: String?

@@ -8,7 +8,7 @@ package enum MQTTVersion: UInt8, Sendable {
 
 /// Encodes the packets that a QoS 1 client sends.
 package struct MQTTRequest: Sendable {
-    /// The terms of a session that outlives its connection. MQTT 3.1.1 leaves them to the broker.
+    /// The parameters of a persistent session. In MQTT 3.1.1 the broker chooses them.
     package typealias Session = (expirySeconds: UInt32, receiveMaximum: UInt16)
 
     package static let ping: [UInt8] = [0xC0, 0]

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Finds the retained messages that an erasure covers, among the packets after a subscription.
+/// Finds the retained messages of records that were erased (permanently removed) from the mesh.
 ///
 /// MQTT does not mark the end of the retained messages, and an ACL can withhold them silently. So
-/// the sink publishes the erasure's event after subscribing, and expects to receive it back.
+/// the sink subscribes, publishes the erasure's event, and expects to receive that event back.
 package struct RetainedSearch: Sendable {
     private static let topicsMax = 10_000
 
@@ -18,7 +18,7 @@ package struct RetainedSearch: Sendable {
         self.event = event
     }
 
-    /// How long a silence ends the search. Some brokers send retained messages beside live ones.
+    /// The idle time that ends the search. Some brokers interleave retained and live messages.
     package var timeout: Duration {
         guard let response else { return .seconds(30) }
         return hasEcho || response != .confirmed ? .milliseconds(300) : .seconds(3)

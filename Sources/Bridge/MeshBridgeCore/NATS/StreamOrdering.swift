@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Decides how a sink publishes so that a full stream neither reorders nor loses events.
+/// Decides how a sink publishes so that a full JetStream stream neither reorders nor loses events.
 ///
-/// In a chain, each message names its predecessor in `Nats-Expected-Last-Msg-Id`, so the server
-/// stores nothing behind a refused one. Another publisher breaks every chain, and a replica that
-/// catches up does not learn the last id. Such streams get one event of a scope at a time.
+/// Where possible it chains messages: each names its predecessor in `Nats-Expected-Last-Msg-Id`, so
+/// the server stores nothing after a refused one. That fails if there is another publisher, or if
+/// the stream is replicated, because a replica that catches up does not learn the last id. The sink
+/// then keeps only one event of each scope in flight.
 package struct StreamOrdering: Sendable {
     private var isReplicated = false
     private var canFill = false
@@ -35,7 +36,7 @@ package struct StreamOrdering: Sendable {
         String(messageID.prefix { $0 != "~" })
     }
 
-    /// Returns nil for a message that only its place in a chain kept out.
+    /// Returns nil for a message that was rejected only because its chain was broken.
     package mutating func outcome(
         of response: StreamResponse, after previous: StreamResponse?, id: String
     ) throws(BridgeError) -> DeliveryOutcome? {

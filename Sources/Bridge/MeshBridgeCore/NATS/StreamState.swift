@@ -15,8 +15,8 @@ package struct StreamState: Sendable {
 
     package init() {}
 
-    /// Whether this is another stream than the one that had reached `sequence` at `time`. The
-    /// creation time alone is not trusted, because a needless refill would repeat every event.
+    /// Whether the stream was recreated after it had reached `sequence` at `time`. The creation
+    /// time alone is not trusted, because a false positive would publish every event again.
     package func replacesStream(at sequence: UInt64, time: Int64) -> Bool {
         created > time && first <= sequence && firstTime > time
     }

@@ -2,22 +2,23 @@
 
 package import MeshAPI
 
-/// Combines what a connector does with what operators have asked of it.
+/// Combines a connector's own state with operators' requests (pause, resume, skip, acknowledge) to
+/// produce its status. The runner is the task that moves the connector's data.
 package struct ConnectorCondition: Sendable {
     package enum Role: Sendable {
-        /// The connector has an open connection, and holds the target's fence if there is one.
+        /// The connector has an open connection, and holds the target's lock if there is one.
         case active
-        /// The target's last answer was that another process holds its fence.
+        /// Another process held the target's lock at the last attempt to take it.
         case standby
         case disconnected
     }
 
-    /// The status without pauses and the gap. Its only answer is the bridge's to a reload.
+    /// The status before pauses, the gap and responses are added. It can hold a reload's response.
     package var reported: ConnectorStatus
     package var role = Role.disconnected
     /// Why the connector has paused itself.
     package var ownPause: String?
-    /// The stored gap, which may be acknowledged.
+    /// The latest report of lost data. An operator may have acknowledged it already.
     package var storedGap: ConnectorGap?
     private var requests: [ConnectorRequest] = []
     private var answers: [ConnectorRequest.Answer] = []
@@ -43,19 +44,19 @@ package struct ConnectorCondition: Sendable {
         return status
     }
 
-    /// The request of this kind that has no answer yet.
+    /// Returns the request of this kind, unless it already has a response.
     package func pending(_ action: ConnectorRequest.Action) -> ConnectorRequest? {
         request(action).flatMap { request in
             answers.contains { $0.id == request.id } ? nil : request
         }
     }
 
-    /// Adopts another process's answers, so that no request is carried out twice.
+    /// Adopts another process's responses, so that no request is carried out twice.
     package mutating func inherit(_ others: [ConnectorRequest.Answer]) {
         answers += others.filter { other in !answers.contains { $0.id == other.id } }
     }
 
-    /// Takes the stored requests, and answers those that need nothing from the runner.
+    /// Takes the stored requests, and responds to those that need nothing from the runner.
     package mutating func receive(_ stored: [ConnectorRequest]) {
         requests = stored
         answers.removeAll { answer in !stored.contains { $0.id == answer.id } }
@@ -75,7 +76,7 @@ package struct ConnectorCondition: Sendable {
         }
     }
 
-    /// Tells the runner whether an operator has paused it, which answers the request.
+    /// Returns whether an operator has paused the connector, and confirms that request.
     package mutating func noticeOperatorPause() -> Bool {
         if let pause = pending(.pause) { answer(pause) }
         return request(.pause) != nil

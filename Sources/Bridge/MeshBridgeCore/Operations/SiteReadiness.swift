@@ -2,7 +2,7 @@
 
 package import MeshAPI
 
-/// What `meshbridge check` concludes from a site's servers and policies.
+/// The checks that `meshbridge check` makes on a site's servers and namespace policies.
 package struct SiteReadiness: Sendable {
     private let servers: [PeerState]
     private let reachesCentre: Bool
@@ -12,9 +12,9 @@ package struct SiteReadiness: Sendable {
         self.reachesCentre = reachesCentre
     }
 
-    /// Throws if the site has too few servers for `ack`.
+    /// Throws if the site has too few servers for the durability level `ack`.
     ///
-    /// - Returns: a warning if `ack` is out of reach only for now.
+    /// - Returns: a warning if that level is only temporarily unreachable.
     package func check(ack: String) throws(BridgeError) -> String? {
         if ack == "central", !reachesCentre {
             return "the ack central will wait, because the centre is unreachable"
@@ -30,10 +30,10 @@ package struct SiteReadiness: Sendable {
         return needed <= up ? nil : "the ack \(ack) will wait: \(up) of \(members) servers are up"
     }
 
-    /// Throws if the bridge's namespace would lose records. The retention period of a register
-    /// removes only tombstones.
+    /// Throws if the bridge's own namespace would lose records. Retention is harmless in a
+    /// key-value (`register`) namespace, where it removes only tombstones.
     ///
-    /// - Returns: a warning if the centre cannot write requests there.
+    /// - Returns: a warning if operators at the centre cannot write requests there.
     package static func check(own policy: NamespaceView) throws(BridgeError) -> String? {
         let subject = "the namespace '\(policy.name)'"
         if policy.dropped == true { throw BridgeError("\(subject) was dropped") }

@@ -2,10 +2,12 @@
 
 package import MeshAPI
 
-/// Decides which record a process reports in, when several have the same bridge name.
+/// Decides which status record a process writes, when several run under the same bridge name.
 ///
-/// Another process counts as alive only once it is seen to write. A record that a killed process
-/// left behind therefore proves nothing, and no two clocks are compared.
+/// A connector has a primary record for the active process, and a secondary one for a standby. Two
+/// active processes overwrite each other's primary record, and are reported as duplicates. Another
+/// process counts as alive only once it is seen to write, so the record of a killed process is not
+/// mistaken for a live one, and no clocks are compared.
 package struct StatusClaim: Sendable {
     package enum Place: Sendable { case primary, secondary }
 
@@ -78,7 +80,6 @@ package struct StatusClaim: Sendable {
         return secondary.status.instance == instance || isSilent(secondary)
     }
 
-    /// The record to write now, if any.
     package func report(_ status: ConnectorStatus) -> ConnectorStatus? {
         var status = status
         status.secondary = place == .secondary ? true : nil
@@ -93,7 +94,7 @@ package struct StatusClaim: Sendable {
         written = Sighting(status: status, at: now)
     }
 
-    /// What a process writes as it stops. Nil leaves the primary record to its owner.
+    /// The status to write at shutdown, or nil if another process owns the primary record.
     package func lastReport(_ status: ConnectorStatus) -> ConnectorStatus? {
         guard place == .primary, written != nil || rival == nil else { return nil }
         var status = status

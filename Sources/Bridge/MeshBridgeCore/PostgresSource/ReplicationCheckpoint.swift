@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Why the stream alone cannot bring the records up to date.
+/// Why logical replication cannot continue, so that the table must be copied again.
 package enum SnapshotNeeded: String, Error, CustomStringConvertible {
     case noPosition = "the mesh has no complete snapshot"
     case definitionChanged = "the table, its publication or the mapping has changed"
@@ -31,12 +31,12 @@ package struct ReplicationSlot: Decodable, Sendable {
     }
 }
 
-/// How far the records follow a table. It is stored in the mesh, with the records.
+/// How much of a PostgreSQL table's history has been mirrored. It is stored in the mesh.
 package struct ReplicationCheckpoint: Codable, Equatable, Sendable {
     /// Identifies a change of the table.
     struct Change: Codable, Equatable, Sendable {
         let commit: LSN
-        /// Tells the transaction from one that a restored database has at the same position.
+        /// The commit time. A restored database can have another transaction at the same LSN.
         let time: UInt64
         var ordinal: UInt64
     }
@@ -44,16 +44,16 @@ package struct ReplicationCheckpoint: Codable, Equatable, Sendable {
     package struct Position: Codable, Equatable, Sendable {
         /// The server's system identifier and timeline.
         let server: String
-        /// `RowMapper.version`.
+        /// The `RowMapper.version` with which the records were written.
         let version: String
         let snapshot: LSN
         /// All transactions before this are in the mesh. The slot is never advanced beyond it.
         package internal(set) var confirmed: LSN
         /// The last change that is in the mesh.
         var applied: Change?
-        /// The last change of a batch that may be in the mesh in part.
+        /// The last change of a batch that may have been only partly written.
         var attempted: Change?
-        /// The columns that were read from the table, each with the end of the WAL at that time.
+        /// The columns that had to be queried from the table, each with the WAL's end at that time.
         var readAhead: [String: LSN] = [:]
 
         package init(server: String, version: String, snapshot: LSN) {
@@ -67,7 +67,7 @@ package struct ReplicationCheckpoint: Codable, Equatable, Sendable {
     package let namespaces: Set<String>
     /// Nil until a snapshot is complete.
     package let position: Position?
-    /// Tells incomplete snapshots apart.
+    /// A random id that distinguishes one incomplete snapshot from another.
     let attempt: String?
 
     package init(namespaces: Set<String> = [], position: Position? = nil, attempt: String? = nil) {

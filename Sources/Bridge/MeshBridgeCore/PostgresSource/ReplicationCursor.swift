@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Decides which changes of the stream are new, where a batch may end, and what may be confirmed.
+/// Tracks a position in PostgreSQL's logical replication stream. It decides which changes are new,
+/// where a batch may end, and which LSN may be confirmed.
 ///
-/// The stream starts at the slot, which a crash of PostgreSQL moves back. The cursor must then meet
-/// the changes that the checkpoint names, which proves that the database has the same history.
+/// The stream starts at the slot, which a crash of PostgreSQL can move back. The changes named in
+/// the checkpoint must then appear again, which proves that the database has the same history.
 ///
 /// The end of a batch is stored before the batch is written. After a crash the first batch reaches
-/// at least as far, and has only each record's latest value, so no record returns to an older one.
+/// at least as far, and has only each record's latest value, so no record reverts to an older one.
 package struct ReplicationCursor: Sendable {
     private typealias Change = ReplicationCheckpoint.Change
 
@@ -38,8 +39,8 @@ package struct ReplicationCursor: Sendable {
     package var mayEndBatch: Bool { expected.isEmpty }
     package var isInTransaction: Bool { current != nil }
 
-    /// The columns of which some record may have a later value than the current transaction. They
-    /// must be read from the table, because the stream's value would be a step back.
+    /// The columns for which some record may already hold a value from a later transaction. They
+    /// must be queried from the table, because the stream's value could be older.
     package var columnsReadAhead: Set<String> {
         Set(position.readAhead.filter { $0.value > current?.commit ?? read }.keys)
     }

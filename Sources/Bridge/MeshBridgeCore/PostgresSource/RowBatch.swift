@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Collects the messages of a table, and keeps only the latest of each record.
+/// Collects a table's row changes as messages, and keeps only the latest one for each record.
 package struct RowBatch: Sendable {
     package static let countMax = 2000
     private static let bytesMax = 2 << 20
@@ -8,7 +8,7 @@ package struct RowBatch: Sendable {
     private var entries: [Message?] = []
     private var indexes: [RecordAddress: Int] = [:]
     private var byteCount = 0
-    /// Covers the inserted and updated rows, including those that have no message.
+    /// Counts the inserted and updated rows, including those that the filter excluded.
     package internal(set) var matches: MatchTally = MatchTally()
 
     package init() {}
@@ -42,7 +42,6 @@ extension Message {
         headers["site"] = record?.site
     }
 
-    /// The record that a table's message concerns.
     package var record: RecordAddress? {
         guard let key, let namespace = headers["namespace"] else { return nil }
         return RecordAddress(

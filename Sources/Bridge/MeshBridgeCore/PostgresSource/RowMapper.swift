@@ -5,7 +5,7 @@ package struct RowMapper: Sendable {
     package let table: SourceTable
     /// The selected columns, in the order in which this type expects a row's values.
     package let columns: [SourceTable.Column]
-    /// Changes whenever records may differ from rows for a reason that the stream does not carry.
+    /// A hash of the settings and the table's definition. If it changes, a snapshot is needed.
     package let version: String
     private let mapping: Mapping
     private let topic: String
@@ -35,9 +35,9 @@ package struct RowMapper: Sendable {
         return Message(topic: topic, row: rowEncoder.json(row), record: record)
     }
 
-    /// - Parameters:
-    ///   - readAhead: `ReplicationCursor.columnsReadAhead`.
-    ///   - readCurrent: reads columns from the table, or returns nil if the row is gone.
+    /// Adds the messages for an insert, update or delete to the batch. The columns in `readAhead`,
+    /// and TOASTed values that the WAL omits, are queried through `readCurrent`, which returns nil
+    /// if the row is gone.
     package func add(
         _ change: RowChange, layout: RowLayout, to batch: inout RowBatch, readAhead: Set<String>,
         readCurrent: (RowLookup) throws -> [ColumnValue]?
@@ -69,7 +69,7 @@ package struct RowMapper: Sendable {
             relation: relation.id, columns: omitted.map { relation.columns[$0] },
             identity: relation.identity.map { (relation.columns[$0], new[$0]) })
         guard let values = try readCurrent(lookup) else {
-            // The change that removed the row is still to come, and decides about its record.
+            // The change that removed the row comes later, and will update the record.
             if let record = partial.record { batch.withdraw(record) }
             return
         }

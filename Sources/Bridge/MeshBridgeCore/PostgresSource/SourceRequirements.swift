@@ -9,7 +9,7 @@ package struct SourceRequirements {
     private var problems: [UnmetRequirements.Problem] = []
 
     package let table: SourceTable
-    /// The statement with which the bridge is to publish the table, if that is still to do.
+    /// The statement that adds the table to the publication, or nil if it is there already.
     package private(set) var setup: String?
 
     /// - Throws: `UnmetRequirements`, unless the table or a column does not even exist.
@@ -114,7 +114,7 @@ package struct SourceRequirements {
                 "The publication \(name) omits rows, columns or operations, "
                     + "or sets publish_via_partition_root; use another")
         }
-        // No printed statement repairs such an identity, so none may publish the table either.
+        // No suggested SQL repairs such a replica identity, so do not suggest publishing either.
         let barred = table.barredFromIdentity
         let isSafe = table.partitions.allSatisfy {
             barred.isEmpty || !$0.identity.isEmpty && $0.identity.isDisjoint(with: barred)

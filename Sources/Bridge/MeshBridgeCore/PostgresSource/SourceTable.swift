@@ -20,7 +20,6 @@ package struct SourceTable: Decodable, Sendable {
         /// Changes when the partition is truncated, rewritten or attached.
         let version: String
         let isLogged: Bool
-        /// The columns of the replica identity.
         let identity: Set<String>
         /// The columns that the publication sends for every row and operation.
         let published: Set<String>

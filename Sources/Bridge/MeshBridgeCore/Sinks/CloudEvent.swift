@@ -39,8 +39,8 @@ package struct CloudEventEncoder: Sendable {
         add("merge", event.merge)
         add("etag", event.etag)
         add("author", event.author)
-        add("life", event.life)
-        // CloudEvents integers have 32 bits.
+        add("life", event.life)  // The writer generation of the author.
+        // This is a string, because CloudEvents integers have only 32 bits.
         add("logsequence", event.sequence.map { String($0) })
         add("snapshot", delivery.snapshot)
         if let siblings = event.siblings, siblings > 0 {
@@ -60,7 +60,7 @@ package struct CloudEventEncoder: Sendable {
                 add("data_base64", event.base64 ?? Data(body).base64EncodedString())
             }
         }
-        // Strings and integers always encode.
+        // Encoding cannot fail, because the value has only strings and integers.
         if event.key == nil, let erased = try? event.erased.map({ try MeshJSON.encode($0) }) {
             add("datacontenttype", "application/json")
             begin("data")
@@ -81,7 +81,7 @@ enum CloudEventType: String {
     case retracted = "holdfast.scope.retracted"
     case expired = "holdfast.record.expired"
     case erased = "holdfast.record.erased"
-    /// It has hashes in place of the `subject` that consumers of `erased` rely on.
+    /// An erasure that lists key hashes. It lacks the `subject` that consumers of `erased` need.
     case erasedByHash = "holdfast.scope.erased"
 
     init(_ event: FeedEvent) {

@@ -2,10 +2,13 @@
 
 package import MeshAPI
 
-/// An event on its way to a sink.
+/// A change feed event on its way to a sink's target.
+///
+/// In a reset, the feed resends all current values of a scope (a namespace, or one site's part of
+/// it) between a `reset` and a `complete` marker. Consumers delete whatever was not resent.
 package struct Delivery: Sendable {
     package let event: FeedEvent
-    /// The id of the reset that this state or marker belongs to. Log entries belong to none.
+    /// The id of the reset that this event is part of. It is always nil for log entries.
     package let snapshot: String?
 
     package init(_ event: FeedEvent, snapshot: String? = nil) {
@@ -13,8 +16,8 @@ package struct Delivery: Sendable {
         self.snapshot = snapshot
     }
 
-    /// The id by which a transport drops duplicates. A reset repeats states on purpose, and a
-    /// consumer that missed them would delete those records at `complete`.
+    /// The id by which a broker drops duplicates. It includes the reset's id, because resent values
+    /// must not be dropped.
     package var id: String {
         switch event.type {
         case .change: snapshot.map { "\(event.id)-\($0)" } ?? event.id
@@ -27,7 +30,8 @@ package struct Delivery: Sendable {
     package var partitionKey: String { event.key.map { "\(event.scope)/\($0)" } ?? event.scope }
 }
 
-/// Turns the events of one feed connection into deliveries: tracks resets and drops echoes.
+/// Turns the events of one feed connection into deliveries. It tracks resets, and drops echoes:
+/// writes that came from the sink's own broker.
 package struct DeliveryPlanner: Sendable {
     private let skippedOrigins: Set<String>
     /// The ids of the resets in progress, by scope.
@@ -63,7 +67,7 @@ package struct DeliveryPlanner: Sendable {
         return removals.isEmpty ? deliveries : Removals.applied(within: deliveries)
     }
 
-    /// A replayed state joins a reset in progress, whose end would otherwise delete it.
+    /// A replayed dead letter joins a reset in progress, or `complete` would delete its value.
     package func delivery(replaying event: FeedEvent) -> Delivery {
         let isState = event.type == .change && !event.isLogEntry
         return Delivery(event, snapshot: isState ? resets[event.scope] : nil)

@@ -4,39 +4,39 @@ internal import MeshAPI
 
 /// Decides what a sink sends and when, until each delivery is confirmed or a dead letter.
 ///
-/// A refused delivery is a *suspect* until a later confirmation shows that the target works, or
-/// the batch ends. If too many are refused in a row, they return to the queue, which pauses and
-/// offers them again at long intervals. Times are readings of a monotonic clock.
+/// A refusal can be the fault of the event or of the target. A refused delivery is therefore only a
+/// *suspect*, and becomes a dead letter when a later one is confirmed or the batch ends. After too
+/// many refusals in a row, the queue takes them back and pauses. It then acts as a circuit breaker,
+/// and *probes* the target with them at long intervals. Times come from a monotonic clock.
 package struct DeliveryQueue: Sendable {
-    /// A probe of a paused queue makes no further call after this many refusals.
+    /// The upper limit of `probeLength`.
     private static let probeLengthMax = 8 * RefusalRun.limit
 
     package enum Step: Sendable {
         /// Call `beginSend`, the sink, and `finishSend`.
         case send
-        /// Store a dead letter, and then call `finishFiling`.
+        /// Store a dead letter, and then call `didStoreLetter`.
         case file(Delivery, reason: String)
         case wait(Duration)
         /// Only `resume` ends this.
         case halted
-        /// The progress may pass the batch.
+        /// The batch is finished, and the feed position may advance past it.
         case done
     }
 
-    /// Why the queue has paused itself.
     package private(set) var pauseReason: String?
-    /// The target's last reason to defer, and since when it has confirmed nothing.
+    /// Why the target last asked for a retry, and since when it has confirmed nothing.
     package private(set) var deferral: (reason: String, since: Duration)?
-    /// The dead letters of the current run of refusals. A pause takes them back.
+    /// The dead letters from the current streak of refusals. A pause puts them back in the queue.
     package private(set) var recallable: [Delivery] = []
-    /// Dead letters that the target has confirmed. Remove them once the batch is committed.
+    /// Requeued dead letters that the target has confirmed. Remove them after the batch's commit.
     package private(set) var redeemed: [Delivery] = []
 
     private var batch = HeldBatch([])
     private var inFlight: [Int] = []
     private var suspects: [(index: Int, reason: String)] = []
     private var filings: ArraySlice<(delivery: Delivery, reason: String)> = []
-    /// The ids of the held deliveries that are also dead letters.
+    /// The ids of the queued deliveries that are also stored as dead letters.
     private var recalled: Set<String> = []
     private var pace = SendPace()
     private var run = RefusalRun()
@@ -44,7 +44,7 @@ package struct DeliveryQueue: Sendable {
     private var isHalted = false
     /// How many refusals end the next probe. It grows, to get past events that really are bad.
     private var probeLength = RefusalRun.limit
-    /// How many refusals a resume accepts as dead letters, and how many of those remain.
+    /// How many refusals after `resume` become dead letters at once, and how many of those remain.
     private var waiver = (size: 0, left: 0)
 
     package init() {}
@@ -111,7 +111,7 @@ package struct DeliveryQueue: Sendable {
             undecided.append(index)
         }
         batch.putBack(undecided)
-        // A call without any response outdates the target's last reason.
+        // If nothing got a response, the earlier reason for the deferral is out of date.
         if report.outcomes.allSatisfy({ $0 == nil }) { deferral = nil }
         if retryAfter != nil || undecided.count == sent.count {
             let delay = pace.slowDown(
@@ -185,7 +185,8 @@ package struct DeliveryQueue: Sendable {
             filings.append((batch.deliveries[index], reason: reason))
         } else {
             suspects.append((index, reason))
-            // A new sink receives all past erasures in a row, and its target may not know them.
+            // Erasures do not count: a new sink gets all past ones in a row, and its target may not
+            // support them.
             if batch.deliveries[index].event.type != .erasure { run.recordRefusal() }
         }
     }

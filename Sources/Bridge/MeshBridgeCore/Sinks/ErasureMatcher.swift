@@ -4,12 +4,13 @@ package import MeshAPI
 internal import MeshCore
 internal import MeshCrypto
 
-/// Tells which records an erasure covers. It spares those that were written after it.
+/// Decides which records an erasure covers. An erasure permanently removes the values written
+/// before it, and names their keys or key prefixes only by salted hashes.
 package struct ErasureMatcher: Sendable {
     private let erased: ErasedRecords
     private let domain: [UInt8]
     private let salt: [UInt8]
-    /// The key is the length of the prefix, or nil for whole keys.
+    /// The hashes, grouped by the length of the hashed prefix. Nil stands for complete keys.
     private let hashes: [Int?: Set<String>]
 
     package init(_ erased: ErasedRecords) {
@@ -30,7 +31,8 @@ package struct ErasureMatcher: Sendable {
         }
     }
 
-    /// A record without a time, which is a deletion without a version, counts as earlier.
+    /// Whether the key matches and the version precedes the erasure, by log position or by time. A
+    /// deletion without a version has no timestamp, and counts as earlier.
     package func covers(
         key: String, writtenMs: UInt64?, author: String?, life: String?, sequence: UInt64?
     ) -> Bool {

@@ -2,12 +2,13 @@
 
 package import MeshAPI
 
-/// What becomes of a sink's dead letter that is replayed. Erased events never get this far.
+/// Decides whether a sink's dead letter is still valid when an operator replays it, by comparing it
+/// with the mesh's current record. Dead letters of erased records were removed earlier.
 package enum EventReplay: Sendable {
     case deliver([FeedEvent])
-    /// Later events have made it wrong.
+    /// Discard the dead letter, because later events have made it obsolete.
     case drop(String)
-    /// It may be wrong, but the letter may also be its only copy.
+    /// Keep it without delivering it: it may be obsolete, but may also be the only copy.
     case keep(String)
 
     /// What the mesh holds under the event's key now.
@@ -36,7 +37,7 @@ package enum EventReplay: Sendable {
         case (.change, .nothing) where event.deleted == true:
             self = .deliver([event])
         case (.change, .nothing):
-            // The feed reported the end of the lifetime earlier, so a mirror needs it again.
+            // The feed reported the TTL's expiry earlier, so the target needs that deletion again.
             self =
                 event.hasExpired(at: nowMs)
                 ? .deliver([event, event.expiration]) : .drop("the key has been deleted")

@@ -3,13 +3,13 @@
 internal import FoundationEssentials
 package import MeshAPI
 
-/// An entry of a progress journal: all of the progress, or one update to it.
+/// An entry in the journal of a sink's change feed position: a full snapshot, or one update.
 package struct Checkpoint: Codable, Sendable {
     package var snapshot: FeedProgress?
     package var update: FeedProgressUpdate?
     /// In JetStream: the stream's last sequence number when this was written.
     package var sequence: UInt64?
-    /// In JetStream: the ids that the stream holds beyond this progress; nil if unchanged.
+    /// In JetStream: the ids of events already published beyond this position; nil if unchanged.
     package var ahead: [String]?
 
     package init(sequence: UInt64? = nil, ahead: [String]? = nil) {
@@ -23,10 +23,10 @@ package struct Checkpoint: Codable, Sendable {
     }
 }
 
-/// Stores progress of any size, incrementally, in a medium that has only small records.
+/// Encodes a feed position of any size incrementally, for storage that has only small records.
 ///
 /// A journal is a snapshot followed by updates, each split into parts. A checkpoint counts only if
-/// all of its parts exist, so every prefix of a journal is a consistent, earlier progress.
+/// all of its parts exist, so every prefix of a journal gives a consistent, earlier position.
 package struct JournalWriter: Sendable {
     package static let partBytesMax = 48 << 10
     /// What a part costs beside its bytes. It bounds the number of parts in a journal.
@@ -89,7 +89,6 @@ package struct JournalReader: Sendable {
 }
 
 extension Array {
-    /// Consecutive slices of at most `size` elements.
     package func chunks(of size: Int) -> [ArraySlice<Element>] {
         stride(from: 0, to: count, by: size).map { self[$0...].prefix(size) }
     }

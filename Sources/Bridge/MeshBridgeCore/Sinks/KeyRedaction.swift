@@ -2,11 +2,12 @@
 
 package import MeshAPI
 
-/// Replaces a key in a target's message with its event's id, because no erasure reaches a status.
+/// Replaces a record's key in a target's error message with the event's id. Keys can be personal
+/// data, and erasing a record does not clean the status in which such messages appear.
 ///
 /// It finds the key verbatim, percent-encoded, escaped as in JSON or SQL, and truncated.
 package struct KeyRedaction: Sendable {
-    /// A shorter key cannot be told from the message's own words.
+    /// A shorter key is indistinguishable from the message's own words.
     private static let bytesMin: Int = 3
     /// A shorter key counts only as a whole word.
     private static let distinctiveBytes: Int = 8

@@ -2,17 +2,16 @@
 
 package import MeshAPI
 
-/// Pages that arrived while the sink was busy, merged so that they share one commit.
+/// Change feed pages that arrived while the sink was busy, merged so that they share one commit.
 package struct PageBatch: Sendable {
     package static let eventsMax = 1000
     private static let bytesMax = 1 << 20
     private static let hashBytes = 80
 
     package private(set) var events: [FeedEvent] = []
-    /// Nil until a page is added.
     package private(set) var progress: FeedProgressUpdate?
     package private(set) var isCaughtUp = false
-    /// The partitions that the last page lacked.
+    /// The shards of the centre that were unavailable for the last page.
     package private(set) var missing: [MissingRange] = []
     /// By scope, how many log entries expired before they were read.
     private var expired: [String: UInt64] = [:]
@@ -23,7 +22,7 @@ package struct PageBatch: Sendable {
     /// A batch exceeds the limits by at most one page.
     package var isFull: Bool { events.count >= Self.eventsMax || byteCount >= Self.bytesMax }
 
-    /// Describes the entries that the progress passes although they were never delivered.
+    /// A data loss message, if log entries expired before they could be delivered.
     package var gap: String? {
         guard let scope = expired.keys.min() else { return nil }
         let others = expired.count > 1 ? " and \(expired.count - 1) more scopes" : ""
@@ -31,7 +30,7 @@ package struct PageBatch: Sendable {
         return "up to \(count) log entries of \(scope)\(others) expired before they were delivered"
     }
 
-    /// Takes over what a later batch means for the progress, but not its events.
+    /// Merges the feed position of a later batch, but not its events.
     package mutating func extendProgress(through later: PageBatch) {
         guard let update = later.progress else { return }
         progress.merge(update)

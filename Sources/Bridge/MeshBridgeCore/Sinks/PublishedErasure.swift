@@ -2,14 +2,15 @@
 
 package import MeshAPI
 
-/// Tells which of the CloudEvents at a broker an erasure covers.
+/// Matches the CloudEvents stored at a broker against an erasure (the permanent removal of
+/// records), so that a sink can delete the broker's copies too.
 package struct PublishedErasure: Sendable {
     package let event: FeedEvent
     private let matcher: ErasureMatcher?
     private let source: String?
 
-    /// Nil unless the delivery calls for a search. An erasure with both a key and hashes does not,
-    /// because one event for all of its keys follows.
+    /// Returns nil unless the delivery is an erasure that requires searching the broker. One with
+    /// both a key and hashes does not, because a single event for all of its keys follows.
     package init?(_ delivery: Delivery, encoder: CloudEventEncoder) {
         let event = delivery.event
         guard event.type == .erasure, event.key == nil || event.erased == nil else { return nil }
@@ -22,7 +23,7 @@ package struct PublishedErasure: Sendable {
         matcher?.matches(key) ?? (event.key?.utf8.elementsEqual(key.utf8) == true)
     }
 
-    /// False for the notice of an erasure, which a consumer may not have read yet.
+    /// Whether to delete a stored event. Erasure events stay, as consumers may not have read them.
     package func covers(_ body: [UInt8]) -> Bool { Self.any(of: [self], covers: body) }
 
     package static func any(of erasures: [Self], covers body: [UInt8]) -> Bool {
@@ -53,7 +54,7 @@ package struct PublishedErasure: Sendable {
 }
 
 extension [Delivery] {
-    /// Consecutive slices in which each erasure is alone, since it acts on what precedes it.
+    /// Splits the deliveries so that each erasure is alone, because it acts on all earlier ones.
     package func runsBetweenErasures(countMax: Int) -> [ArraySlice<Delivery>] {
         var (rest, runs) = (self[...], [ArraySlice<Delivery>]())
         while !rest.isEmpty {

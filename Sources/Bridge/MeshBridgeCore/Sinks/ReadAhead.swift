@@ -2,10 +2,11 @@
 
 package import MeshAPI
 
-/// The pages that a sink has read from the feed but not yet begun to deliver.
+/// The pages that a sink has read from the change feed but not yet begun to deliver.
 ///
-/// That is normally one batch. But a server closes a feed that is not read for a minute, and the
-/// next connection restarts a reset, so a sink with a slow target reads the rest of a reset early.
+/// That is normally one batch. But a server closes a feed that is not read for a minute, and
+/// reconnecting restarts a reset (a resend of all current records) from its beginning. A sink with
+/// a slow target therefore buffers more during a reset.
 package struct ReadAhead: Sendable {
     package static let batchesMax = 100
     private static let slowBatch = Duration.seconds(20)

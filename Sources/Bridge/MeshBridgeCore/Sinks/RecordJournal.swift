@@ -2,13 +2,13 @@
 
 package import MeshAPI
 
-/// Lays a progress journal out as mesh records.
+/// Stores the journal of a sink's feed position (a snapshot and its updates) as mesh records.
 ///
-/// Journals alternate between the keys `a/N` and `b/N`, so a new snapshot never overwrites the
-/// last complete one and no tombstones pile up. Each record names its journal, which separates it
-/// from the leftovers of earlier journals and from those of a second writer.
+/// Journals alternate between the keys `a/N` and `b/N`, so a new snapshot never overwrites the last
+/// complete one and no tombstones pile up. Each record starts with its journal's name, which
+/// separates it from the leftovers of earlier journals and from those of a second writer.
 package struct RecordJournal: Sendable {
-    /// The readable prefix of the journal on one side.
+    /// The readable prefix of the journal under `a/` or `b/`.
     private struct Side {
         var name: ArraySlice<UInt8> = []
         var count = 0
@@ -22,7 +22,7 @@ package struct RecordJournal: Sendable {
 
     private var loaded: [String: Side] = [:]
     private var writer = JournalWriter(minimumBytes: 8 << 10)
-    /// Of the last journal whose snapshot was stored.
+    /// The number of the last journal whose snapshot was stored.
     private var generation: UInt32 = 0
     private var isSnapshotPending = false
     private var name = ""

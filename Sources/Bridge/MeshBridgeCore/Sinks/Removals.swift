@@ -2,7 +2,8 @@
 
 package import MeshAPI
 
-/// Erasures and retractions, as a test for the earlier changes that they remove.
+/// Finds the changes that a sink must no longer deliver. An erasure permanently removes the values
+/// of some keys, and a retraction withdraws an author's log entries after a sequence number.
 package struct Removals: Sendable {
     private var byScope: [String: [(event: FeedEvent, matcher: ErasureMatcher?)]] = [:]
 

@@ -49,7 +49,7 @@ package struct Route: Sendable {
         render(event, key: Self.escape(event.key ?? "_", syntax: syntax))
     }
 
-    /// Whether no other record of a sink with so many namespaces has the event's destination.
+    /// Whether the event's destination is unique to its record, given the sink's namespace count.
     package func identifiesRecord(of event: FeedEvent, namespaces: Int) -> Bool {
         let separator: Character = syntax == .slashed ? "/" : "."
         let levels = template.render { _ in "\0" }.split(separator: separator)
@@ -72,7 +72,7 @@ package struct Route: Sendable {
         return fixed.count == levels.count ? text : (fixed + ["#"]).joined(separator: "/")
     }
 
-    /// The key that has this destination in the event's scope, if there is exactly one.
+    /// Recovers the record key from a destination in the event's scope, if that is unambiguous.
     package func key(in destination: String, scopeOf event: FeedEvent) -> String? {
         let fixed = render(event, key: "\0").utf8.split(
             separator: 0, omittingEmptySubsequences: false)

@@ -3,7 +3,7 @@
 /// What a target did with one delivery.
 package enum DeliveryOutcome: Equatable, Sendable {
     case confirmed
-    /// The target blames the event, so a repetition would fail too.
+    /// The target rejected the event itself, so a retry would fail too.
     case refused(String)
     /// The target did not take the event, but may later. It can name the earliest time.
     case deferred(String, retryAfter: Duration? = nil)
@@ -11,7 +11,7 @@ package enum DeliveryOutcome: Equatable, Sendable {
     case halted(String)
 }
 
-/// The outcomes of one call of a sink, which stay valid when the call ends with an error.
+/// The outcomes of one `Sink.send`. They stay valid even if that call throws.
 package struct SendReport: Sendable {
     /// One element for each delivery. Nil means that it was not sent, or got no response.
     package var outcomes: [DeliveryOutcome?]
@@ -26,7 +26,7 @@ package struct SendReport: Sendable {
         outcomes.contains { if case .refused = $0 { true } else { false } }
     }
 
-    /// Removes each delivery's key from the reason why it was deferred or halted.
+    /// Removes record keys, which can be personal data, from the reasons that reach the status.
     package mutating func redactKeys(of deliveries: [Delivery]) {
         for index in outcomes.indices.prefix(deliveries.count) {
             switch outcomes[index] {
@@ -44,10 +44,11 @@ package struct SendReport: Sendable {
     package var hasProgress: Bool { outcomes.contains(.confirmed) || hasRefusal }
 }
 
-/// Which deliveries a sink can take in one call without risk to their order.
+/// How many deliveries a sink can send at once without reordering the events of a scope (a
+/// namespace, or one site's part of it).
 package enum SendWindow: Equatable, Sendable {
-    /// The target accepts no delivery after an earlier one of its scope that it has deferred.
+    /// Any number, because after deferring a delivery the target accepts no later one of its scope.
     case batch
-    /// The target decides on each delivery separately, so a call has at most one for each scope.
+    /// One for each scope, because the target accepts or defers each delivery separately.
     case onePerScope
 }

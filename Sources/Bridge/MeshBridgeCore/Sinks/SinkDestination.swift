@@ -2,7 +2,9 @@
 
 package import MeshAPI
 
-/// Where a sink delivers, and which scopes it delivers there.
+/// Identifies where a sink delivers, so that the bridge notices when it is pointed elsewhere.
+///
+/// The old destination still holds data, which erasures (permanent removals) no longer reach.
 package struct SinkDestination: Codable, Equatable, Sendable {
     private let type: String
     private let servers: [String]
@@ -66,7 +68,8 @@ package struct SinkDestination: Codable, Equatable, Sendable {
         "\(connector.prefix(40))-was-\(Fingerprint.of([connector, fingerprint]).prefix(8))"
     }
 
-    /// The status that keeps this destination a holder of erasures. It is nil if nothing is stored.
+    /// A status that lists this destination as a stopped sink, so that erasures stay pending for
+    /// it. Returns nil if the target stores nothing.
     package func formerStatus(of sink: ConnectorStatus) -> ConnectorStatus? {
         guard let storage else { return nil }
         var status = ConnectorStatus(

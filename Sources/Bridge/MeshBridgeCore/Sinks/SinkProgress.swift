@@ -2,10 +2,11 @@
 
 package import MeshAPI
 
-/// How far a sink has delivered, and which part of that is not stored yet.
+/// A sink's position in the change feed, and the part of it that is not saved yet.
 ///
-/// The progress also records the filter that it was made with, under a name that no scope can
-/// have. The server itself notices a changed prefix.
+/// The position is a cursor plus named entries for each scope (a namespace, or one site's part of
+/// it). Hashes of the sink's settings are kept in a pseudo-scope, to detect changes to them. The
+/// server itself detects a changed key prefix.
 package struct SinkProgress: Sendable {
     /// Holds the filter's entries.
     package static let filterScope = "#filter"
@@ -38,7 +39,7 @@ package struct SinkProgress: Sendable {
     /// Whether the sink has never stored any progress.
     package var isNew: Bool { progress.scopes[Self.filterScope] == nil }
 
-    /// Adopts the position that was fixed before the target could be reached.
+    /// Starts a new sink at the position that was saved for `start: now` before it first connected.
     package mutating func startIfNew(at start: FeedProgress) {
         guard isNew else { return }
         let update = FeedProgressUpdate(cursor: start.cursor ?? "", scopes: start.scopes)
@@ -46,7 +47,7 @@ package struct SinkProgress: Sendable {
         unsaved.merge(update)
     }
 
-    /// Forgets the erasures that were delivered to any other destination, so the feed repeats them.
+    /// If the destination has changed, marks all erasures as undelivered, so the feed repeats them.
     package mutating func bind(to destination: SinkDestination) {
         entries[Self.destinationEntry] = destination.fingerprint
         guard differs(Self.destinationEntry) else { return }
@@ -78,7 +79,7 @@ package struct SinkProgress: Sendable {
     private func request(from progress: FeedProgress) -> FeedRequest {
         var resumed = progress
         resumed.scopes[Self.filterScope] = nil
-        // The cursor has passed the records of scopes that were not selected.
+        // The cursor has skipped the records of newly selected scopes, so it cannot be reused.
         if differs(Self.scopesEntry) || resumed.cursor == "" { resumed.cursor = nil }
         return FeedRequest(
             namespaces: filter.namespaces, sites: filter.sites, prefix: filter.prefix,

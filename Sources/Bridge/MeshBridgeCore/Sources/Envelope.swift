@@ -11,8 +11,8 @@ struct Envelope {
 
     let source: String
     let type: CloudEventType?
-    /// Is equal for all copies of the event, in either mode. An id is unique only in its source.
-    /// Nil for an empty id, which would make all events of a source repetitions of the first.
+    /// A hash of the source and the id, which is equal for all copies of the event in either mode.
+    /// It is nil for an empty id, which would make all events of a source look like duplicates.
     let identity: String?
     private let attributes: [String: String]
     /// Nil in binary mode.
@@ -57,8 +57,8 @@ struct Envelope {
         return String(validating: bytes, as: UTF8.self)
     }
 
-    /// Whether the body starts as the events of a mesh's sinks do. Unlike a full parse, this works
-    /// at any nesting depth of the data.
+    /// Whether a sink of the mesh `source` published this body. It checks only the first bytes, so
+    /// unlike a full parse it works at any nesting depth of the data.
     static func isEvent(_ body: [UInt8], from source: String) -> Bool {
         let head = String(decoding: body.prefix(256), as: UTF8.self)
         return head.hasPrefix(#"{"specversion":"1.0","id":""#)

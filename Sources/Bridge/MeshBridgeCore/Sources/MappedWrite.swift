@@ -2,7 +2,7 @@
 
 package import MeshAPI
 
-/// The write that a message stands for.
+/// The write to the mesh that results from a broker's message.
 package struct MappedWrite: Equatable, Sendable {
     package enum Effect: Equatable, Sendable {
         case put([UInt8], contentType: String)
@@ -24,10 +24,10 @@ package struct MappedWrite: Equatable, Sendable {
         (self.effect, self.messageID) = (effect, messageID)
     }
 
-    /// A key that is equal for every delivery of the message, or nil if there is none.
+    /// A key that is equal for every redelivery of the message, or nil if there is none.
     ///
-    /// A log entry is identified by its content. A state needs the message's id, because the same
-    /// value may rightly be written again after another.
+    /// A log entry is identified by its content. Any other write needs the message's id, because a
+    /// key may legitimately return to an earlier value.
     package func idempotencyKey(isLog: Bool, source: String) -> String? {
         guard let identity = isLog ? "" : messageID else { return nil }
         let (verb, body): (String, [UInt8]) =
@@ -46,7 +46,7 @@ extension Problem {
     package var refusesRequest: Bool {
         switch ErrorCode(rawValue: code) {
         case .unauthorised, .revoked, .hostRefused, .tooSlow: false
-        // Without a code of ours, the response came from a proxy.
+        // A response without a Holdfast error code came from a proxy.
         case nil: status == 413
         default: (400..<500).contains(status) && status != 429
         }

@@ -19,12 +19,12 @@ package struct Mapping: Sendable {
     let id: Template<MessageVariable>?
     package let operation: Operation
     let amount: Template<MessageVariable>?
-    /// For messages that name none.
+    /// The default for messages without a content type.
     let contentType: String
     let separator: Unicode.Scalar
     let filter: ValueSelector?
     let deleteWhen: ValueSelector?
-    /// Whether the operator expects that the selectors can exclude everything.
+    /// Suppresses the warning that `filter` and `deleteWhen` exclude every message.
     package let allowsNoMatch: Bool
     /// The first of these fields that is not null is written. Without any, the whole body is.
     let valuePaths: [FieldPath]
@@ -61,14 +61,14 @@ package struct Mapping: Sendable {
         return paths.map { ($0.list ?? []) + $0.names }
     }
 
-    /// Increments are exempt, because adding all messages to one counter is usual.
+    /// Warns if all messages map to one key. Increments are exempt, as one counter is common.
     package var constantKeyWarning: String? {
         guard operation != .increment, let key = key.constant else { return nil }
         return "every message has the key '\(key)'; a variable needs braces, as in {json.id}"
     }
 
-    /// A place that this mapping writes to, for testing permissions. Nil if the scope depends on
-    /// the message.
+    /// An example address for testing write permissions. It is nil if the namespace or the site
+    /// depends on the message.
     package var sample: (namespace: String, site: String?, key: String)? {
         guard let namespace = namespace.constant, site?.variables.isEmpty != false else {
             return nil

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Notices selectors that exclude everything, which usually means a misspelt field or value.
+/// Detects a source's filter that excludes every message, which usually means a typo in it.
 package struct MatchTally: Sendable {
-    /// Fewer exclusions at the start of a stream are no sign of a mistake.
+    /// A stream causes a warning only after this many exclusions without any match.
     private static let missesMin: Int = 20
 
     private var misses: Int = 0

@@ -5,7 +5,7 @@ internal import MeshCore
 
 /// A message from a broker.
 package struct Message: Sendable {
-    /// The rest of a longer body is dropped, and the source holds the message until it is skipped.
+    /// A longer body is truncated, and its message blocks the source until an operator skips it.
     package static let bodyBytesMax = 8 << 20
 
     package var topic: String
@@ -14,7 +14,7 @@ package struct Message: Sendable {
     /// The Kafka key.
     package var key: [UInt8]?
     package var contentType: String?
-    /// By lower-case name.
+    /// The names are in lower case.
     package var headers: [String: String] = [:]
     /// Nil for a Kafka tombstone.
     package private(set) var body: [UInt8]?

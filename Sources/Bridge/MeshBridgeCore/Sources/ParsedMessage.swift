@@ -6,7 +6,7 @@ internal import MeshQuery
 /// A message whose body is parsed once, for all templates and selectors of a mapping.
 struct ParsedMessage {
     private(set) var message: Message
-    /// Distinguishes the message from others, but not from its repetitions.
+    /// The deduplication id, which is equal for all redeliveries of the message.
     private(set) var identity: String?
     private let json: Result<JSONObject, StrictJSON.Failure>
 
@@ -16,7 +16,7 @@ struct ParsedMessage {
         do { json = .success(try JSONObject(message.body ?? [])) } catch { json = .failure(error) }
     }
 
-    /// Unwraps a CloudEvent. Returns nil for a marker, and for an event from `ownSource`.
+    /// Unwraps a CloudEvent. Returns nil for a mesh's control events, and for any from `ownSource`.
     static func unwrapping(_ message: Message, ownSource: String) throws(BridgeError) -> Self? {
         let body = message.body ?? []
         if Envelope.isEvent(body, from: ownSource) { return nil }

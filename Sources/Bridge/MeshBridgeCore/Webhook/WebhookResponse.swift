@@ -3,7 +3,7 @@
 /// A receiver's response. Only the status decides the outcome; the body merely explains it.
 package struct WebhookResponse: Sendable {
     private static let detailBytesMax = 300
-    /// These statuses blame the event.
+    /// These statuses mean that the event itself is invalid, so it is not retried.
     private static let refusals = [400, 409, 413, 415, 422]
     private static let gone = 410
 

@@ -5,7 +5,7 @@ package struct RecordAddress: Hashable, Sendable {
     package let namespace: String
     /// Nil in a shared namespace, and for a write to the server's own site.
     package let site: String?
-    /// Keys are compared as bytes, because `String` equates different spellings of a letter.
+    /// Keys are compared as bytes, because `String` ignores Unicode normalization differences.
     private let keyBytes: [UInt8]
 
     package init(namespace: String, site: String?, key: String) {

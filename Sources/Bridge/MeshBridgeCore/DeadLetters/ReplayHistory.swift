@@ -2,10 +2,10 @@
 
 internal import MeshAPI
 
-/// What replays have done to one record, which decides whether the next letter may overwrite it.
+/// Tracks the dead letters replayed to one record, to decide whether another may overwrite it.
 ///
-/// A replay gives an old value a new timestamp. Without this history, the first of several letters
-/// for a record would look newer than the others.
+/// A replay gives an old value a new timestamp. Without this history, the first replayed letter
+/// would look like a newer write, and would block the later letters for the same record.
 package struct ReplayHistory: Codable, Equatable, Sendable {
     /// A record's value or tombstone.
     package struct State: Sendable {
@@ -39,8 +39,8 @@ package struct ReplayHistory: Codable, Equatable, Sendable {
     {
         guard entry.letter.superseded != true else { return nil }
         if let state, state.etag != result, state.writtenMs >= entry.storedMs {
-            // If this state is the attempt's own, the server recognises its key. Otherwise the
-            // condition fails.
+            // Repeating an interrupted attempt is safe. If it wrote this state, the server
+            // recognises its idempotency key. Otherwise its ETag condition fails.
             return attempt?.letter == entry.letter.id ? attempt : nil
         }
         attempt = Attempt(letter: entry.letter.id, expected: state?.etag, requestKey: requestKey)

@@ -2,14 +2,14 @@
 
 package import MeshAPI
 
-/// What a connector knows about its dead letters without reading their payloads.
+/// An in-memory index of a connector's dead letters, by id and by the record that they concern.
 package struct LetterIndex: Sendable {
-    /// Every letter has at least one part, so this bounds both their number and their size.
+    /// Payloads are stored in one or more parts, so this bounds the letters' number and total size.
     package static let partsMax = 10_000
 
     package struct Entry: Sendable {
         package var letter: DeadLetter
-        /// When a server stored the payload. The bridge's own clock plays no part.
+        /// When the payload was stored, by the server's clock rather than the bridge's.
         package let storedMs: UInt64
         /// Nil if the payload names no record.
         package let change: LetterChange?
@@ -61,7 +61,7 @@ package struct LetterIndex: Sendable {
         (idsByRecord[record] ?? []).compactMap { entries[$0]?.letter }
     }
 
-    /// The letters that an erasure or a retraction removes.
+    /// The letters whose change was erased, or retracted (withdrawn from its author's log).
     package func letters(voidedBy event: FeedEvent) -> [DeadLetter] {
         let matcher = event.erased.map { ErasureMatcher($0) }
         return entries.values.filter { entry in
@@ -83,7 +83,8 @@ package struct LetterIndex: Sendable {
     }
 }
 
-/// The change that a dead letter holds. Only an event has a version; a message was never written.
+/// The change that a dead letter holds. Only a sink's event has a timestamp, an author and a
+/// sequence number, because a source's message was never written to the mesh.
 package struct LetterChange: Sendable {
     let record: RecordAddress
     private(set) var writtenMs: UInt64?

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Decides what happens next to the messages that a source holds, until each is durable.
+/// A state machine that makes each message of a source durable, as a record or as a dead letter.
 ///
-/// A refused message becomes a dead letter before a later one for its key is written. A replay
-/// relies on that order to tell which of them is newer.
+/// A refused message becomes a dead letter before any later message for its key is written.
+/// Replaying dead letters relies on that order to decide which of the two is newer.
 package struct Intake: Sendable {
     package enum Step: Sendable {
-        /// Each lane stops at its first refusal.
+        /// Send the queues concurrently. Each queue stops at its first refused write.
         case write(lanes: [[RequestPlan.Request]])
         case storeLetter(Message, reason: String)
         /// Without a delay, only an operator ends the pause.
@@ -30,7 +30,7 @@ package struct Intake: Sendable {
     private let plan: RequestPlan
     private var items: ArraySlice<Item> = []
     private var run = RefusalRun()
-    /// What ended the last pause at the first item.
+    /// What ended the last pause, if the first item has caused one.
     private var wake: Wake?
 
     package init(plan: RequestPlan) { self.plan = plan }
@@ -38,7 +38,7 @@ package struct Intake: Sendable {
     /// The oldest message that is not durable.
     package var blocking: Message? { items.first?.message }
 
-    /// Replaces the held messages. A run of refusals continues from one batch to the next.
+    /// Replaces the batch. A streak of refusals carries over from the previous batch.
     package mutating func hold(
         _ messages: [Message], mapping: (Message) throws(BridgeError) -> MappedWrite?
     ) {
@@ -54,7 +54,7 @@ package struct Intake: Sendable {
         }
     }
 
-    /// Nil once every message is durable.
+    /// Returns the caller's next step, or nil once every message is durable.
     package mutating func next() -> Step? {
         guard let first = items.first else { return nil }
         guard case .refused(let reason) = first.outcome else { return .write(lanes: lanes) }
@@ -75,7 +75,8 @@ package struct Intake: Sendable {
         dropWritten()
     }
 
-    /// - Parameter isNew: false if the message was a dead letter already. It then extends no run.
+    /// Records that the blocking message is stored as a dead letter. Only a new dead letter counts
+    /// towards the streak of refusals.
     package mutating func recordLetter(isNew: Bool) {
         if isNew { run.recordRefusal() }
         items.removeFirst()

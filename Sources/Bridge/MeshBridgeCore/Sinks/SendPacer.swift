@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Adapts the size and spacing of a sink's calls to what its target takes.
+/// Adapts the size of a sink's sends, and the delay between them, to the target's back-pressure.
 package struct SendPace: Sendable {
     private static let delayMin = Duration.milliseconds(20)
     private static let delayMax = Duration.seconds(15)
     private static let retryAfterMax = Duration.seconds(3600)
-    /// This exceeds every batch.
+    /// This is larger than any batch, so it means no limit.
     private static let limitMax = 1 << 16
 
-    /// The most deliveries in one call.
+    /// The maximum number of deliveries in one send.
     private(set) var limit = limitMax
     private var delay = delayMin
 
     package init() {}
 
-    /// Records a call in which the target decided on every delivery.
+    /// Records a send in which the target confirmed or refused every delivery.
     package mutating func speedUp(after count: Int) {
         limit = min(max(limit, 2 * count), Self.limitMax)
         delay = max(delay / 2, Self.delayMin)
@@ -22,7 +22,7 @@ package struct SendPace: Sendable {
 
     mutating func narrow(to count: Int) { limit = max(count, 1) }
 
-    /// Records a deferral, and returns the time until the next call.
+    /// Records that the target asked for a retry, and returns the delay before the next send.
     package mutating func slowDown(confirmed: Int, retryAfter: Duration, jitter: Double) -> Duration
     {
         narrow(to: confirmed)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Counts consecutive refusals. A long run suggests a fault of the connector, such as a wrong
-/// secret, and not of its events.
+/// Counts consecutively refused events. A long streak suggests that the connector is at fault, for
+/// example through a wrong secret, rather than the events.
 package struct RefusalRun: Sendable {
     package static let limit = 10
     private static let probeIntervalMax = Duration.seconds(300)
@@ -16,7 +16,7 @@ package struct RefusalRun: Sendable {
 
     package mutating func recordRefusal() { count += 1 }
 
-    /// Ends the run, after a confirmation or an operator's resume.
+    /// Ends the streak, after a successful delivery or when an operator resumes the connector.
     package mutating func reset() { self = RefusalRun() }
 
     /// How long a paused connector waits before it tries again by itself.

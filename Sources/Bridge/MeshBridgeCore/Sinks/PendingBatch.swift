@@ -2,7 +2,8 @@
 
 internal import MeshAPI
 
-/// The deliveries of a batch, and which of them still have to be sent.
+/// The deliveries of a sink's batch, and which of them still have to be sent. Order matters only
+/// within a scope, which is a namespace or one site's part of it.
 struct HeldBatch: Sendable {
     let deliveries: [Delivery]
     /// Indices of `deliveries`, in ascending order.
@@ -21,7 +22,7 @@ struct HeldBatch: Sendable {
         indices.count == deliveries.count ? deliveries : indices.map { deliveries[$0] }
     }
 
-    /// Removes the deliveries of the next call from `pending`.
+    /// Removes and returns the indices of the deliveries to send next.
     mutating func take(_ window: SendWindow, limit: Int) -> [Int] {
         guard window == .onePerScope else {
             defer { pending.removeFirst(min(limit, pending.count)) }
