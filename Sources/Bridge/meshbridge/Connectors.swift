@@ -5,7 +5,7 @@ import MeshClient
 
 /// A connection to a broker, database or web server. Its methods are called one at a time.
 ///
-/// Every thrown error is transient: the runner closes the connector and opens it again.
+/// A `SinkRunner` or `SourceRunner` drives it, and after any error closes it and opens it again.
 protocol Connector: Sendable {
     /// Connects and disconnects, without changing anything or disturbing a running bridge.
     func check() async throws
@@ -30,7 +30,7 @@ extension Sink {
     var warning: String? { nil }
 }
 
-/// A sink that keeps its progress at the target, so that restoring the target rewinds it.
+/// A sink that stores its feed position at the target, so that restoring the target rewinds it.
 protocol CheckpointingSink: Sink {
     /// Called once after `open`.
     func loadProgress() async throws -> FeedProgress
@@ -57,7 +57,7 @@ struct Received: Sendable {
     private static let bytesMax = 4 << 20
 
     var messages: [Message] = []
-    /// How many more the broker holds, as far as it says.
+    /// The broker's backlog after these messages, if it reports one.
     var waiting: UInt64 = 0
     /// Why earlier messages may be lost for good, such as a session that the broker has forgotten.
     var gap: String?

@@ -3,9 +3,9 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Compares the names in a connector's settings with what the mesh holds, for `check`.
+/// Looks for misspelt site and field names in the settings, for `meshbridge check`.
 ///
-/// It only warns, because a site or a field may be yet to come.
+/// It only warns, because the site or the field may appear later.
 struct TypoSearch {
     /// The search stops after the page that reaches this number of a namespace's events.
     private static let sampleSize: Int = 1000

@@ -87,7 +87,7 @@ final class KafkaClient {
         if status != RD_KAFKA_RESP_ERR_NO_ERROR { throw BridgeError("Kafka: \(text(of: status))") }
     }
 
-    /// Handles all queued events, after waiting for the first. Throws if the client cannot go on.
+    /// Waits for an event, and handles all queued ones. Throws if the client has failed.
     func poll(
         milliseconds: Int32, report: (_ tag: Int, rd_kafka_resp_err_t) -> Void = { _, _ in }
     ) throws {

@@ -4,7 +4,7 @@ import CRdKafka
 import MeshBridgeCore
 import MeshClient
 
-/// Produces with an idempotent producer, which waits for all in-sync replicas.
+/// Publishes events to Kafka with an idempotent producer, which waits for all in-sync replicas.
 actor KafkaSink: Sink {
     /// Marks a sink's tombstone. The value is the id of the event that caused it.
     static let tombstoneHeader = "holdfast-tombstone"
@@ -61,7 +61,8 @@ actor KafkaSink: Sink {
     func send(_ deliveries: [Delivery], report: inout SendReport) throws {
         var rest = deliveries[...]
         while !rest.isEmpty {
-            // Consecutive erasures share one search, which must see all earlier records.
+            // Erased keys need tombstones. Consecutive erasures share one scan of the topic, which
+            // must see all earlier records.
             let erasures = rest.prefix(while: needsSearch)
             try removeKeys(erasedBy: erasures.compactMap { PublishedErasure($0, encoder: encoder) })
             let run = erasures.isEmpty ? rest.prefix { !needsSearch($0) } : erasures
@@ -107,7 +108,7 @@ actor KafkaSink: Sink {
         try awaitReports(of: &round, on: client)
     }
 
-    /// Throws after any failure at the broker, because a gapless producer cannot go on then.
+    /// Throws after any failure at the broker, because that is fatal to a gapless producer.
     private func produce(_ deliveries: ArraySlice<Delivery>, report: inout SendReport) throws {
         let client = try client.orClosed()
         var round = ProduceRound()

@@ -3,7 +3,7 @@
 import CRdKafka
 import MeshBridgeCore
 
-/// Consumes topics as a member of a group, and commits offsets only when told to.
+/// Consumes Kafka topics in a consumer group, and commits offsets only in `acknowledge`.
 actor KafkaSource: Source {
     private static let defaults = [
         ("enable.auto.commit", "false"), ("auto.offset.reset", "earliest"),
@@ -17,7 +17,7 @@ actor KafkaSource: Source {
     private let topics: [String]
     private let group: String
     private var client: KafkaClient?
-    /// The messages behind the last one received, by topic and partition.
+    /// The consumer lag, by topic and partition.
     private var waiting: [String: UInt64] = [:]
 
     init(_ settings: KafkaSettings, topics: [String], group: String) {
@@ -68,7 +68,7 @@ actor KafkaSource: Source {
             }
             let message = Message(kafka: record)
             count += 1
-            // A sink's tombstone only serves compaction. Its event is a record of its own.
+            // Skip a sink's tombstone: it only serves compaction, and its event is separate.
             if message.body != nil || message.headers[KafkaSink.tombstoneHeader] == nil {
                 received.messages.append(message)
             }
@@ -102,7 +102,7 @@ extension Message {
             topic: String(cString: rd_kafka_topic_name(record.rkt)),
             body: record.payload.map { UnsafeRawBufferPointer(start: $0, count: record.len) })
         key = record.key.map { Array(UnsafeRawBufferPointer(start: $0, count: record.key_len)) }
-        // The time tells a topic from an earlier one of the same name.
+        // The timestamp keeps ids unique if the topic is deleted and created again.
         let time = rd_kafka_message_timestamp(handle, nil)
         id = "\(time)-\(topic)-\(record.partition)-\(record.offset)"
         var all: OpaquePointer?

@@ -2,7 +2,7 @@
 
 import MeshBridgeCore
 
-/// Makes the successive connections of one client id.
+/// Opens connections under one client id, and backs off while another client seems to use that id.
 actor MQTTClient {
     let settings: MQTTSettings
     let id: String

@@ -12,7 +12,6 @@ struct MQTTConnection: Sendable {
 
     let requests: MQTTRequest
     let limits: MQTTLimits
-    /// Whether the broker resumed an earlier session.
     let hasSession: Bool
     private let channel: any Channel
     private let handler: NIOLoopBound<MQTTHandler>
@@ -47,13 +46,13 @@ struct MQTTConnection: Sendable {
         }
     }
 
-    /// Connects under a client id that takes over no session.
+    /// Connects under a random client id, so that it cannot take over a running bridge's session.
     static func forCheck(_ settings: MQTTSettings) async throws -> Self {
         let id = "meshbridge-check-\(UInt32.random(in: .min ... .max))"
         return try await Self(settings, attempt: 0, clientID: id, session: nil)
     }
 
-    /// Leaves the received packets in their queue.
+    /// Throws if the connection has failed, without consuming any received packet.
     func requireConnected() async throws {
         try await channel.eventLoop.submit {
             if let failure = handler.value.failure { throw failure }

@@ -106,7 +106,7 @@ final class MQTTHandler: ChannelDuplexHandler {
     }
 
     private func ping(_ context: ChannelHandlerContext) {
-        // While reading is paused, the silence is ours.
+        // An interval in which we paused reading does not count against the broker.
         if !isReadPending { silentIntervals += 1 }
         guard silentIntervals <= 3 else { return fail("the broker stopped responding", context) }
         context.writeAndFlush(NIOAny(ByteBuffer(bytes: MQTTRequest.ping)), promise: nil)

@@ -13,10 +13,10 @@ actor MQTTPublisher {
     static let inFlightMax = 256
 
     private let settings: MQTTPublishing
-    /// A broker that disconnects over one of several messages does not say which. So many of the
-    /// next messages are therefore sent alone.
+    /// How many of the next messages to send one at a time. A broker that disconnects because of
+    /// one of several messages in flight does not say which.
     private var suspects = 0
-    /// A broker may disconnect after a refusal, which then says nothing about the next message.
+    /// A broker may disconnect after a refusal, and the next message must not be blamed for that.
     private var followsRefusal = false
 
     init(_ settings: MQTTPublishing) { self.settings = settings }

@@ -4,7 +4,8 @@ import MeshBridgeCore
 import MeshClient
 import NIOCore
 
-/// Publishes events, and clears the retained messages of erased records.
+/// Publishes change feed events over MQTT. When records are erased (permanently removed) from the
+/// mesh, it also clears their retained messages.
 actor MQTTSink: Sink {
     private let client: MQTTClient
     private let settings: MQTTPublishing

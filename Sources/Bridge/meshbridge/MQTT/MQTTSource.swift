@@ -3,7 +3,7 @@
 import MeshBridgeCore
 import NIOCore
 
-/// Subscribes at QoS 1 in a session that the broker keeps while the bridge is away.
+/// Subscribes at QoS 1 in a persistent session, so the broker queues messages during downtime.
 actor MQTTSource: Source {
     private let client: MQTTClient
     private let subscription: MQTTSubscription
@@ -84,7 +84,7 @@ actor MQTTSource: Source {
             switch packet {
             case .message(var message, let id, _):
                 if let id { unacknowledged.append(id) }
-                // Writing a sink's clearing message would bring the erased key back.
+                // A sink sent this to clear an erased key. Storing it would restore the key.
                 if message.byteCount == 0, message.headers[MQTTRequest.erasureProperty] != nil {
                     continue
                 }

@@ -15,8 +15,7 @@ struct NATSAccount: Decodable {
     /// Some accounts have limits for each number of replicas.
     private let tiers: [String: NATSAccount]?
 
-    /// Throws if permissions or limits would keep the missing ones among these streams from being
-    /// created.
+    /// Throws if a stream is missing, and permissions or account limits would prevent creating it.
     static func checkCreation(of streams: [(NATSStream, NATSStream.Blueprint)]) throws {
         var (count, bytes) = (0, Int64(0))
         for (stream, blueprint) in streams {
@@ -24,7 +23,7 @@ struct NATSAccount: Decodable {
             guard try stream.state() == nil else { continue }
             guard blueprint.subject != nil else { throw stream.missing }
             try stream.probe("STREAM.CREATE")
-            // A start does not need this permission.
+            // The bridge can run without this permission, so a denial only skips the check.
             do { try stream.connection.probe("$JS.API.INFO") } catch is NATSConnection.Denial {
                 continue
             }

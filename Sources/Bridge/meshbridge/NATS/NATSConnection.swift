@@ -12,7 +12,7 @@ final class NATSConnection {
         let body: [UInt8]
     }
 
-    /// The server lacks a permission for the request, or forbids it for the stream.
+    /// The user lacks a permission for the request, or the stream's configuration forbids it.
     struct Denial: Error, CustomStringConvertible { let description: String }
 
     static let timeoutMs: Int64 = 10_000
@@ -165,7 +165,7 @@ final class NATSConnection {
         return try collect(outcomes) { StreamResponse($0) }
     }
 
-    /// Fills the gaps in `known` with the replies that have their index and that `parse` accepts.
+    /// Waits for a reply for each nil in `known`. A reply's subject ends with its index.
     private func collect<Value>(
         _ known: [Value?], parse: (UnsafeRawBufferPointer) throws -> Value?
     ) throws -> [Value] {

@@ -20,7 +20,6 @@ struct NATSConsumer {
     let stream: NATSStream
     let name: String
 
-    /// Nil if the consumer does not exist.
     func state() throws -> State? {
         var info: UnsafeMutablePointer<jsConsumerInfo>?
         defer { jsConsumerInfo_Destroy(info) }

@@ -5,10 +5,10 @@ import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
 
-/// Deletes the messages of erased records from a stream.
+/// Deletes a stream's messages about records that were erased (permanently removed) from the mesh.
 ///
 /// It tests each message instead of purging the subject, which can also hold later values and the
-/// records of other scopes.
+/// records of other namespaces or sites.
 struct NATSEraser {
     private struct Request: Encodable {
         var seq: UInt64?
@@ -32,7 +32,7 @@ struct NATSEraser {
 
     let stream: NATSStream
     let route: Route
-    /// At least one. They have the same scope and filter, and share one pass over the stream.
+    /// This is not empty. All have the same scope and subject filter, so one pass serves them.
     let erasures: [PublishedErasure]
 
     private var event: FeedEvent { erasures[0].event }
@@ -51,7 +51,7 @@ struct NATSEraser {
             return try visit(route.destination(of: event))
         }
         let first = try page(at: 0)
-        // A deletion shifts the later subjects, so those come first.
+        // Visit the pages in reverse, because emptying a subject shifts the later offsets.
         let offsets = stride(from: first.count, to: first.total, by: max(1, first.count))
         for offset in offsets.reversed() { try page(at: offset).erased.forEach(visit) }
         try first.erased.forEach(visit)

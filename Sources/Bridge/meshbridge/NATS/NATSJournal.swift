@@ -4,14 +4,14 @@ import CNATS
 import MeshBridgeCore
 import MeshClient
 
-/// A sink's progress journal, in a small stream beside the stream of its events.
+/// Stores a sink's change feed position in a small stream, separate from the stream of its events.
 ///
-/// The journal is also the sink's lock. Every entry expects the previous one's sequence number, and
-/// names a subject on which its writer responds while it is connected.
+/// The journal is also the sink's lock. Every append is conditional on the last sequence number,
+/// and names a subject on which its writer responds to pings while it is connected.
 struct NATSJournal {
-    /// A holder that is connected but silent for this long loses the journal.
+    /// A lock holder that does not respond to a ping within this time loses the lock.
     private static let takeoverMs: Int64 = 3000
-    /// This is well below the time for a takeover.
+    /// How long the lock is trusted without checking it. This is well below `takeoverMs`.
     private static let certainlyHeld = Duration.milliseconds(1500)
     private static let holderHeader = "meshbridge-holder"
     private static let takenOver = BridgeError("NATS: another bridge is running this sink")
@@ -22,7 +22,6 @@ struct NATSJournal {
     private let first: UInt64
     private var last: UInt64
     private var writer = JournalWriter(minimumBytes: 64 << 10)
-    /// Where the last snapshot begins.
     private var snapshotStart: UInt64?
 
     /// - Throws: `Standby` while the writer of the last entry is alive.
@@ -49,7 +48,7 @@ struct NATSJournal {
         .init(subject: subject(of: stream), replicas: replicas, fallbackBytesMax: 32 << 20)
     }
 
-    /// Throws if another bridge has taken over, which it can only after a silence of this one.
+    /// Throws if another bridge has taken the lock, which it can only if this one was unresponsive.
     mutating func requireHeld() throws {
         let now = ContinuousClock.now
         guard heldAt.duration(to: now) > Self.certainlyHeld else { return }
@@ -57,8 +56,8 @@ struct NATSJournal {
         heldAt = now
     }
 
-    /// The latest checkpoint that the event stream covers. An older one applies if that stream has
-    /// lost its end, in a power cut or by a restore.
+    /// Returns the latest checkpoint whose events are all in the event stream. That is an older one
+    /// if the stream has lost its tail, in a power failure or by a restore.
     func load(for events: StreamState) throws -> (FeedProgress, sequence: UInt64?, ahead: [String])
     {
         var latest: (sequence: UInt64, time: Int64)?

@@ -3,13 +3,13 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Publishes to a JetStream stream, once per event.
+/// Publishes each change feed event to a JetStream stream exactly once.
 ///
-/// Each checkpoint notes where the stream ended. After an interruption, the messages beyond that
-/// point are the events that the feed will repeat, and they are skipped. That works after any
+/// Each checkpoint records where the stream ended. After an interruption, the messages beyond that
+/// point are the events that the feed will repeat, so the sink skips them. That works after any
 /// delay, unlike the server's own deduplication, which covers only messages still in flight.
 actor NATSSink: CheckpointingSink {
-    /// Several times the largest batch.
+    /// The limit of `publishedAhead`, which is several times the largest batch.
     private static let aheadMax = 5000
     private static let idleCheckInterval = Duration.seconds(5)
 
@@ -27,7 +27,7 @@ actor NATSSink: CheckpointingSink {
     private var progress = FeedProgress()
     private var journal: NATSJournal?
     private var sequence: UInt64 = 0
-    /// The ids that the stream holds beyond the progress, oldest first.
+    /// The ids of the events already published beyond the saved feed position, oldest first.
     private var ahead: [String] = []
     private var isAheadSaved = false
     /// The ids that were confirmed since the last commit, and how many of them the journal has.
@@ -42,7 +42,7 @@ actor NATSSink: CheckpointingSink {
 
     var window: SendWindow { ordering.window }
 
-    /// Its subject is nil if it would have to match every subject.
+    /// How to create the stream. The subject is nil if the template has no fixed first level.
     private var blueprint: NATSStream.Blueprint {
         let prefix = subject.template.prefix
         let pattern =
@@ -71,7 +71,7 @@ actor NATSSink: CheckpointingSink {
         let journal = try NATSJournal(
             NATSJournal.stream(beside: stream, owner: owner),
             replicas: stream.ensure(blueprint).replicas)
-        // The previous holder may have published until now.
+        // Read the state again, because the previous lock holder may have published until now.
         let state = try stream.requireState()
         let (progress, covered, known) = try journal.load(for: state)
         var found: [String] = []
@@ -94,7 +94,7 @@ actor NATSSink: CheckpointingSink {
 
     func keepAlive() throws {
         try stream.orClosed().connection.requireConnected()
-        // A work queue forgets what it has handed out, so a waiting sink notes the ids itself.
+        // A work queue deletes consumed messages, so a waiting sink saves their ids in its journal.
         if uncommitted.ids.count > uncommitted.saved { try save(nil) }
         guard .now > checkedAt + Self.idleCheckInterval else { return }
         try journal?.requireHeld()
@@ -115,7 +115,7 @@ actor NATSSink: CheckpointingSink {
     func send(_ deliveries: [Delivery], report: inout SendReport) throws {
         let (stream, window) = (try stream.orClosed(), ordering.window)
         if uncommitted.ids.isEmpty { try requireSameStream() }
-        // A limit that is new since the runner chose the deliveries requires sending them singly.
+        // If the stream got a size limit after this batch was chosen, send one event at a time.
         let countMax = ordering.window == window ? ordering.countMax : 1
         var erasures: [Int: PublishedErasure] = [:]
         for run in deliveries.runsBetweenErasures(countMax: countMax) {
@@ -139,7 +139,7 @@ actor NATSSink: CheckpointingSink {
             [$0.value.event.scope, subject.filter(for: $0.value.event)]
         }
         guard !groups.isEmpty else { return }
-        // A connection remembers a denial even after the permission is granted.
+        // Use a new connection, because libnats remembers a denial after the permission is granted.
         let stream = try connect()
         for group in groups.values {
             let eraser = NATSEraser(stream: stream, route: subject, erasures: group.map(\.value))

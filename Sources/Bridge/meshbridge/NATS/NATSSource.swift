@@ -72,7 +72,7 @@ actor NATSSource: Source {
         }
     }
 
-    /// Creates what is missing, and notes what was lost since the last connection.
+    /// Creates the stream and the consumer if necessary, and reports messages lost in the meantime.
     private func resume(_ consumer: NATSConsumer) async throws -> NATSConsumer.State {
         let previous = try await record.load()
         let stream = try consumer.stream.ensure(blueprint)
@@ -170,7 +170,7 @@ actor NATSSource: Source {
             try NATSConnection.check(status)
             guard let position = metadata?.pointee else { continue }
             var message = Message(nats: handle)
-            // The time tells a stream from an earlier one of the same name.
+            // The timestamp keeps ids unique if the stream is deleted and created again.
             message.id = message.id ?? "\(position.Timestamp)-\(position.Sequence.Stream)"
             received.messages.append(message)
             received.waiting = position.NumPending
@@ -178,7 +178,7 @@ actor NATSSource: Source {
     }
 
     func acknowledge() throws {
-        // In order: a redelivery of only the older messages would undo the newer ones.
+        // Acknowledge in order, because redelivering only older messages would undo newer writes.
         while !unacknowledged.isEmpty {
             let (message, sequence) = unacknowledged.removeFirst()
             position = max(position, sequence)

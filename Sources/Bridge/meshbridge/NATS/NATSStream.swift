@@ -23,7 +23,6 @@ struct NATSStream {
         BridgeError("NATS: the account requires a size for the stream \(name); set 'max_bytes'")
     }
 
-    /// Nil if the stream does not exist.
     func state() throws -> StreamState? {
         var info: UnsafeMutablePointer<jsStreamInfo>?
         let status = js_GetStreamInfo(&info, connection.jetStream, name, nil, nil)
@@ -79,7 +78,6 @@ struct NATSStream {
         }
     }
 
-    /// Removes the messages before a sequence number.
     func purge(before sequence: UInt64) throws {
         guard sequence > 1 else { return }
         var options = jsOptions()

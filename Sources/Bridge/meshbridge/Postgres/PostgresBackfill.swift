@@ -3,7 +3,8 @@
 import MeshBridgeCore
 import MeshCore
 
-/// Fills new typed columns from the stored values, which include entries that the mesh has expired.
+/// Fills newly configured typed columns from the JSON in the table's own rows. The mesh cannot
+/// supply those values, because it may have expired some of them.
 struct PostgresBackfill {
     let schema: PostgresSchema
     let progress: PostgresProgress

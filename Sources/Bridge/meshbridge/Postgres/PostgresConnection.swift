@@ -36,7 +36,6 @@ extension PostgresConnection {
         try self.init(Array(options), expandsURL: true)
     }
 
-    /// Runs statements that have no parameters.
     func run(_ sql: String) throws { _ = try takeRows(of: PQexec(handle, sql)) }
 
     /// Runs one statement. Parameters are in binary format, which for `text` is plain UTF-8.
@@ -47,7 +46,7 @@ extension PostgresConnection {
 
     /// Runs statements in one round trip. `names` maps the SQL of prepared ones to their names.
     func run(_ statements: [PostgresStatement], names: [String: String] = [:]) throws -> [Rows] {
-        // Only an error that ends the session leaves results unread, and with them the mode on.
+        // Pipeline mode is still on only if a fatal error left results unread.
         try require(PQpipelineStatus(handle) == PQ_PIPELINE_OFF && PQenterPipelineMode(handle) == 1)
         defer { PQexitPipelineMode(handle) }
         for statement in statements {

@@ -6,7 +6,7 @@ import MeshPQ
 struct PostgresStatement {
     let sql: String
     var parameters: [[UInt8]] = []
-    /// Whether the session keeps the plan. That suits plans that no table's growth invalidates.
+    /// Whether to use a prepared statement, which suits plans that stay good as tables grow.
     var isPrepared = false
 }
 
@@ -19,7 +19,7 @@ final class PostgresPipeline {
 
     var isInTransaction: Bool { PQtransactionStatus(connection.handle) != PQTRANS_IDLE }
 
-    /// Adds a statement to the transaction. If its values are refused, it has no effect.
+    /// Runs a statement in a savepoint. On a data error, rolls it back and returns the error.
     func attempt(_ statement: PostgresStatement) throws -> PQError? {
         do {
             try run([.init(sql: "SAVEPOINT attempt"), statement, .init(sql: "RELEASE attempt")])

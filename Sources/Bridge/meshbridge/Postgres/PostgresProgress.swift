@@ -4,10 +4,10 @@ import MeshBridgeCore
 import MeshClient
 import MeshPQ
 
-/// A sink's progress in the database, and notes on the tables and columns that it describes.
+/// Stores a sink's change feed position in PostgreSQL, with metadata that detects replaced tables.
 ///
-/// The notes are rows of the progress table under names that no sink can have. They therefore need
-/// no further privilege, and release 0.2.0 ignores them.
+/// The metadata is kept in rows of the progress table, under names that no sink can have. It
+/// therefore needs no further privilege, and version 0.2.0 ignores it.
 struct PostgresProgress {
     private static let creator = "#created"
 
@@ -32,7 +32,7 @@ struct PostgresProgress {
         }
     }
 
-    /// Requests a snapshot and all erasures if a table is not the one that the progress describes.
+    /// Makes the feed resend all records and erasures if a table was dropped and created again.
     func reconcile(createdTables: [String]) throws {
         // Restoring a dump renumbers all tables, and leaves rows and progress in agreement.
         let database = try objectID(of: schema.progressTable) + "/"
@@ -45,7 +45,7 @@ struct PostgresProgress {
             if createdTables.contains(table) { try setNote(creation, to: current) }
             let known = try note(own)
             if known == current { continue }
-            // Without a valid note of its own, a sink relies on the one that created the table.
+            // Without valid metadata of its own, a sink uses that of the table's creator.
             if try known?.hasPrefix(database) == true || note(creation) == current {
                 try connection.query(
                     """
@@ -58,10 +58,10 @@ struct PostgresProgress {
         }
     }
 
-    /// Notes the file of each table, and returns a gap if a new file has no rows of a namespace.
+    /// Records each table's filenode, and reports data loss if it changed and the rows are gone.
     ///
-    /// TRUNCATE and VACUUM FULL both replace the file. A refill would repeat events for an
-    /// application that truncates what it has processed.
+    /// TRUNCATE and VACUUM FULL both change the filenode. The table is not refilled automatically,
+    /// because that would repeat events for an application that truncates what it has processed.
     func noteFiles() throws -> DataGap? {
         var emptied: Set<String> = []
         for namespace in schema.namespaces {
@@ -139,7 +139,7 @@ struct PostgresProgress {
 
     /// Commits the pipeline's transaction, provided that the epoch and the tables are unchanged.
     func commit(_ update: FeedProgressUpdate?, in pipeline: PostgresPipeline) throws {
-        // The COMMIT travels with this statement, so only an error can stop it.
+        // COMMIT is pipelined after this, so a failed check must raise an error: division by zero.
         let fence = PostgresStatement(
             sql: """
                 WITH held AS (

@@ -12,12 +12,12 @@ final class PostgresRow {
         life text, sequence bigint, written_at timestamptz, snapshot text
         """
 
-    /// The position among the deliveries of a call.
+    /// The index of its delivery in the batch being sent.
     let index: Int
     let event: FeedEvent
     /// Distinguishes the entries of a log that share a key.
     let entry: String
-    /// Nil stores the value in `raw`.
+    /// The value for the jsonb column. If this is nil, the value goes into the column `raw`.
     var json: String?
     /// The inputs of the typed columns.
     var cells: [String?] = []

@@ -4,7 +4,7 @@ import MeshBridgeCore
 import MeshClient
 import MeshPQ
 
-/// Mirrors namespaces into tables. Rows and progress change in one transaction.
+/// Mirrors namespaces into tables. The rows and the feed position change in one transaction.
 ///
 /// An advisory lock elects one bridge. An epoch fences an earlier one that has lost the lock
 /// without noticing.
@@ -12,7 +12,6 @@ actor PostgresSink: CheckpointingSink {
     private struct Session {
         let pipeline: PostgresPipeline
         var progress: PostgresProgress
-        /// By namespace.
         var tables: [String: PostgresTable] = [:]
     }
 
@@ -77,7 +76,7 @@ actor PostgresSink: CheckpointingSink {
         let created = try schema.create()
         let progress = try PostgresProgress(schema: schema, owner: owner)
         try progress.reconcile(createdTables: created)
-        // The notes are committed only after the report, so that no crash can hide the gap.
+        // Commit the new filenodes only after the loss is reported, so that no crash can hide it.
         if let gap = try progress.noteFiles(), !exchange(&isTruncationReported, with: true) {
             throw gap
         }
@@ -106,7 +105,7 @@ actor PostgresSink: CheckpointingSink {
         var outcomes = report.outcomes
         let groups = Dictionary(grouping: deliveries.indices) { deliveries[$0].event.namespace }
         for (namespace, indices) in groups {
-            // A replayed dead letter can be older than the settings.
+            // A replayed dead letter can belong to a namespace that is no longer configured.
             guard let refusals = try session.tables[namespace]?.apply(deliveries, at: indices)
             else {
                 let reason = "'\(namespace)' is not among the sink's namespaces"

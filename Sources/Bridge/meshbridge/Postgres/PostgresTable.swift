@@ -4,7 +4,7 @@ import MeshBridgeCore
 import MeshClient
 import MeshPQ
 
-/// A table of records: one row per key, or in a log one row per entry.
+/// Applies change feed events to a table, which has one row per key, or per entry for a log.
 final class PostgresTable {
     private typealias Refusal = PQError
 
@@ -12,7 +12,7 @@ final class PostgresTable {
     private let name: String
     private let columns: [TypedColumn]
     private let pipeline: PostgresPipeline
-    /// Log entries take a plain INSERT, which is cheaper, until one of them is a repetition.
+    /// Log entries use a plain INSERT, which is cheaper than an upsert, until one is a duplicate.
     private var expectsNewEntries = true
 
     init(name: String, columns: [TypedColumn], pipeline: PostgresPipeline) {
@@ -104,7 +104,8 @@ final class PostgresTable {
         return try pipeline.attempt(.init(sql: sql, parameters: PostgresRow.keyArrays(keys)))
     }
 
-    /// Removes the states that a reset did not repeat, retracted log entries, or erased records.
+    /// Deletes rows after a control event: those missing from a completed snapshot, log entries
+    /// that the mesh has retracted, or records that it has erased.
     private func remove(after marker: Delivery) throws -> Refusal? {
         let event = marker.event
         if event.type == .erasure { return try erase(event) }

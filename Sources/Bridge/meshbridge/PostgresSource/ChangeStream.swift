@@ -11,12 +11,12 @@ final class ChangeStream {
     private var batch = RowBatch()
     private var transaction: UInt32 = 0
     private var isTransactionVisible = true
-    /// One look at the catalog covers all relations of a transaction.
+    /// The catalog is checked once per transaction, however many relations it changes.
     private var isCatalogChecked = false
 
     let mapper: RowMapper
     var cursor: ReplicationCursor
-    /// A server that is shutting down asks until everything that it sent is confirmed.
+    /// A server that is shutting down requests replies until all that it sent is confirmed.
     private(set) var isReplyWanted = false
 
     init(_ database: SourceDatabase, from position: ReplicationCheckpoint.Position?) throws {

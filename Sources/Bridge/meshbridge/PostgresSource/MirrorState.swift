@@ -4,7 +4,7 @@ import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
 
-/// What a PostgreSQL source has in the mesh: its checkpoint and its records.
+/// Accesses what a PostgreSQL source stores in the mesh: its checkpoint and the mirrored records.
 struct MirrorState: Sendable {
     struct Conflict: Error, CustomStringConvertible {
         let description = "the source's checkpoint has changed in the mesh; a snapshot follows"
@@ -20,21 +20,22 @@ struct MirrorState: Sendable {
         do {
             let stored = try MeshJSON.decode(ReplicationCheckpoint.self, from: Data(value.body))
             guard value.siblings > 0 else { return (stored, value.etag) }
-            // A server has returned with writes that the last snapshot could not see.
+            // Concurrent versions mean that a server has rejoined with writes that the last
+            // snapshot missed. Dropping the position forces a new snapshot.
             return (ReplicationCheckpoint(namespaces: stored.namespaces), value.etag)
         } catch {
             throw BridgeError("'\(key)' in \(mesh.namespace) is not a checkpoint; delete it")
         }
     }
 
-    /// Returns the new ETag. With the right `etag` of `expected`, it needs only one request.
+    /// Compares and swaps the checkpoint, and returns its new ETag. A valid `etag` saves a read.
     func replace(_ expected: ReplicationCheckpoint, etag: String?, with next: ReplicationCheckpoint)
         async throws -> String?
     {
         do {
             if let etag { return try await put(next, ifMatch: etag) }
         } catch let problem as Problem where problem.isConflict {
-            // An ETag can change without its value, and a repeated request meets its own write.
+            // Compare values instead: the ETag alone may differ, or a retry may find its own write.
         }
         return try await put(next, ifMatch: require(oneOf: [expected, next]))
     }
@@ -53,10 +54,10 @@ struct MirrorState: Sendable {
         return result.etags.first
     }
 
-    /// Returns the checkpoint's ETag.
+    /// Verifies that the stored checkpoint is an expected one, and returns its ETag.
     ///
-    /// The mesh has another checkpoint if a server lacks recent writes, or if two bridges were
-    /// writing. This then resets it, so that the active bridge takes a snapshot, and throws.
+    /// It can differ if a server lacks recent writes, or if two bridges were writing. This method
+    /// then resets it, so that the active bridge takes a snapshot, and throws `Conflict`.
     @discardableResult
     func require(oneOf expected: [ReplicationCheckpoint]) async throws -> String? {
         let (found, etag) = try await load()
@@ -65,7 +66,6 @@ struct MirrorState: Sendable {
         throw Conflict()
     }
 
-    /// Stores a checkpoint that has no position.
     func reset(namespaces: Set<String>) async throws -> ReplicationCheckpoint {
         let checkpoint = ReplicationCheckpoint(namespaces: namespaces, attempt: UUID().uuidString)
         try await mesh.write([.put(key, json: checkpoint)], ack: ack)

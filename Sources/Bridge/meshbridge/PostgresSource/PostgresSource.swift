@@ -11,7 +11,7 @@ actor PostgresSource: RowSource {
     private enum Phase {
         case disconnected
         case snapshot(TableSnapshot)
-        /// A snapshot was abandoned before its removals, and another follows at this time.
+        /// A snapshot was abandoned because it would delete every record. It is retried later.
         case withheld(until: ContinuousClock.Instant)
         case stream(ChangeStream)
     }
@@ -39,10 +39,10 @@ actor PostgresSource: RowSource {
     private var checkpoint = ReplicationCheckpoint()
     private var etag: String?
     private var matches: MatchTally = MatchTally()
-    /// The position after the batch that the runner holds.
+    /// The position after the batch that is being written to the mesh.
     private var unacknowledged: ReplicationCheckpoint.Position?
-    /// The checkpoints that would show that no other bridge took over while the runner wrote the
-    /// last batch. It is empty once that is known.
+    /// If the stored checkpoint is one of these, no other bridge took over while the last batch was
+    /// written. The list is emptied once that is verified.
     private var unsettled: [ReplicationCheckpoint] = []
     private var lastStored = ContinuousClock.now
     private var lastInspected = ContinuousClock.now

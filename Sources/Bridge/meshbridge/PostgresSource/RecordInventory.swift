@@ -4,7 +4,8 @@ import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
 
-/// The records that a source wrote before a snapshot, and that no row has matched yet.
+/// The records that a source had written before a table snapshot began. Those that no row of the
+/// snapshot matches must be deleted.
 ///
 /// They are kept in a temporary table, because the bridge has little memory and no disk.
 final class RecordInventory {
@@ -45,7 +46,7 @@ final class RecordInventory {
             """, [PostgresArray.text(digests) { $0.key }, PostgresArray.text(digests) { $0.value }])
     }
 
-    /// Removes the rows' records from the inventory, and returns the rows that differ from theirs.
+    /// Removes the rows' records from the inventory, and returns the rows that are new or changed.
     func match(_ rows: [Message]) throws -> [Message] {
         guard hadRecords, !rows.isEmpty else { return rows }
         let names = rows.map { $0.record.map(name) ?? "" }

@@ -65,7 +65,6 @@ final class SourceDatabase {
         return try connection.query(sql, text: "\(transaction)").isEmpty
     }
 
-    /// Nil if there is no such row.
     func read(_ lookup: RowLookup, from table: SourceTable) throws -> CurrentRow? {
         let conditions = try lookup.identity.map { name, value in
             // Without its identity the row cannot be found, but a snapshot includes it.

@@ -2,7 +2,7 @@
 
 import MeshBridgeCore
 
-/// Reads a table as of the start of a new slot, and returns what makes the records equal to it.
+/// Copies a table as of a new replication slot, and yields the writes that bring the mesh in sync.
 final class TableSnapshot {
     /// Where the stream continues once the snapshot is in the mesh.
     let position: ReplicationCheckpoint.Position
@@ -39,7 +39,7 @@ final class TableSnapshot {
 
     var isReading: Bool { connection != nil }
 
-    /// Why the removals must not follow: they would delete every record of a table that has rows.
+    /// Returns a warning if the mapping excluded every row, so that all records would be deleted.
     func objection(to mapping: Mapping) -> String? {
         guard !isReading, inventory.hadRecords else { return nil }
         return matches.warning(for: mapping).map { "the old records are kept, because \($0)" }

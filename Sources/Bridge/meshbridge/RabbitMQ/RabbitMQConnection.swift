@@ -164,7 +164,6 @@ extension RabbitMQConnection {
         }
     }
 
-    /// The number of messages that wait in a queue.
     func depth(of queue: String) throws -> UInt32 {
         let reply = try call {
             amqp_queue_declare(handle, channel, $0.amqp(queue), 1, 0, 0, 0, amqp_empty_table)

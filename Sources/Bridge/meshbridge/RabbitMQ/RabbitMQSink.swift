@@ -16,7 +16,7 @@ actor RabbitMQSink: Sink {
     private var connection: RabbitMQConnection?
     /// This outlives a call of `send` during an alarm, when messages wait unread in the socket.
     private var confirms = PublisherConfirms()
-    /// The messages that came back once, after which the bindings were restored.
+    /// The ids that were returned as unroutable once. They get one retry after rebinding.
     private var returnedOnce: Set<String> = []
     /// The broker's size limit, and when it revealed it by closing the channel.
     private var sizeLimit: (bytes: Int, learned: ContinuousClock.Instant)?

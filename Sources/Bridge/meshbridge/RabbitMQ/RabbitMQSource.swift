@@ -5,7 +5,7 @@ import MeshBridgeCore
 
 /// Consumes a queue with manual acknowledgements.
 actor RabbitMQSource: RelockingSource {
-    /// A quorum queue adds these, and they would make each redelivery another dead letter.
+    /// These headers change with each redelivery, which would give one message many dead letters.
     private static let redeliveryHeaders = ["x-delivery-count", "x-acquired-count"]
 
     private let executor = BlockingExecutor("rabbitmq-source")

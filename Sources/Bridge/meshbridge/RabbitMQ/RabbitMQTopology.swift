@@ -14,7 +14,7 @@ struct RabbitMQTopology {
     private var hasWarned = false
     private var hasSeenQueue = false
     private var boundAt = ContinuousClock.now
-    /// Set when a queue was lost. The connector takes it and reports it.
+    /// A data loss message, set when the queue was deleted. The connector reports and clears it.
     var gap: String?
 
     init(_ settings: RabbitMQSettings, client: String) {
@@ -42,8 +42,8 @@ struct RabbitMQTopology {
         return connection
     }
 
-    /// An exclusive consumer would not do: quorum queues ignore the flag, and on other queues it
-    /// would shut out bridges that share the queue on purpose.
+    /// Elects one bridge by declaring an exclusive queue. An exclusive consumer would not work:
+    /// quorum queues ignore the flag, and other queues could no longer be shared on purpose.
     private mutating func lock(on connection: RabbitMQConnection) throws {
         let place = Fingerprint.of([settings.exchange, settings.queue ?? ""]).prefix(8)
         let name = "\(client)-lock-\(place)"

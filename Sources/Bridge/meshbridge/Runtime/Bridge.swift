@@ -4,8 +4,11 @@ import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
 
-/// Runs all connectors of a configuration until it is cancelled, and reloads it on request. A
-/// connector that fails stalls no other.
+/// Runs all connectors of a configuration until it is cancelled, and reloads it on request.
+///
+/// A connector is a sink (`SinkRunner`) or a source (`SourceRunner`). Each has its own task, so a
+/// failing one stalls no other. The bridge has no local state, and operators send it requests by
+/// writing control records to its namespace in the mesh.
 actor Bridge {
     /// Asks for a reload. The request is nil for a signal.
     private struct Reload { var request: ConnectorRequest? }
@@ -126,8 +129,8 @@ actor Bridge {
         } while (try? await Task.sleep(for: Self.pollInterval)) != nil
     }
 
-    /// One listing finds the requests to the bridge and to all its connectors. A new process
-    /// repeats the last reload, which may be more recent than its settings.
+    /// Polls the control records of the bridge and all its connectors, which share a key prefix. A
+    /// new process repeats the last reload, which may be more recent than its settings.
     private func fetchControls() async throws {
         let key = ConnectorKeys.reload(bridge: settings.name)
         let records = try await mesh.records(under: key)

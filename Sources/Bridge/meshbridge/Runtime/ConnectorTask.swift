@@ -23,7 +23,7 @@ struct ConnectorTask: Sendable {
     func run() async throws {
         let reporter = StatusReporter(monitor: monitor, mesh: mesh)
         try await monitor.retrying { try await reporter.load() }
-        // A wait for the mesh says nothing about the target, and must not be the first report.
+        // Clear any error from waiting for the mesh, so that the first status describes the target.
         monitor.update { ($0.reported.state, $0.reported.error) = (.stopped, nil) }
         try await withThrowingTaskGroup { group in
             group.addTask { await reporter.run() }

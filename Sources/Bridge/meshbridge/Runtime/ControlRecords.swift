@@ -3,11 +3,11 @@
 import FoundationEssentials
 import MeshClient
 
-/// The records under `ConnectorKeys.controls`.
+/// A connector's control records in the mesh: operators' requests, and its last data loss report.
 struct ControlRecords {
     var requests: [ConnectorRequest] = []
     var gap: ConnectorGap?
-    /// The key of a record that is neither.
+    /// The key of a record that could not be decoded as either.
     var unreadable: String?
 }
 
@@ -30,7 +30,7 @@ extension MeshSession {
         return controls
     }
 
-    /// Leaves out other records, which `meshctl bridge status` reports.
+    /// Skips records that are not valid statuses, which `meshctl bridge status` reports.
     func statuses(under prefix: String) async throws -> [ConnectorStatus] {
         try await records(under: prefix).compactMap {
             try? MeshJSON.decode(ConnectorStatus.self, from: $0.body)

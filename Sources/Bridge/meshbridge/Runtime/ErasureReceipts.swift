@@ -6,9 +6,11 @@ import MeshClient
 import MeshCore
 import Synchronization
 
-/// Publishes which erasures a sink's target has confirmed, for `meshctl erasures`.
+/// Publishes which erasures (permanent removals of records) a sink has applied to its target, so
+/// that `meshctl erasures` can show where copies remain.
 ///
-/// The receipts come from the progress, so a restart or a standby writes any that are missing.
+/// Each scope has one receipt. It is copied from the sink's feed position, so a restarted process
+/// or a standby writes any that are missing.
 final class ErasureReceipts: Sendable {
     private static let entry = "erasures"
     private static let interval = Duration.milliseconds(500)
@@ -54,7 +56,7 @@ final class ErasureReceipts: Sendable {
         }
     }
 
-    /// The caller must wait for this before the progress passes the event.
+    /// Records that the target refused an erasure. Await this before advancing the feed position.
     func markRefused(_ event: FeedEvent) async throws {
         guard let key = refusalKey(of: event) else { return }
         try await mesh.write([.put(key, Array(event.scope.utf8), type: "text/plain")])

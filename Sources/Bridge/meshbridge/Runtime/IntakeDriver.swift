@@ -3,11 +3,12 @@
 import FoundationEssentials
 import MeshBridgeCore
 
-/// Carries out the steps of an `Intake`, and retries in place whatever the mesh fails to do.
+/// Performs the I/O for an `IntakeQueue`: it writes a source's messages to the mesh or stores them
+/// as dead letters. It retries failed writes without reconnecting to the broker.
 struct IntakeDriver {
     private static let pollInterval = Duration.milliseconds(100)
     private static let roomInterval = Duration.seconds(1)
-    /// Gives a letter a later timestamp than the write before it.
+    /// Sleeping this long gives a dead letter a later timestamp than the preceding write.
     private static let clockTick = Duration.milliseconds(1)
 
     private var intake: Intake
@@ -25,7 +26,7 @@ struct IntakeDriver {
         (self.mapper, self.writer, self.letters, self.monitor) = (mapper, writer, letters, monitor)
     }
 
-    /// Returns once the gap and every message are durable.
+    /// Returns once every message, and any report of lost data (a gap), is durable.
     mutating func store(_ received: Received, from connection: SourceConnection) async throws {
         if let gap = received.gap {
             // No standby would report this gap, so a lost lock must not stop it.
@@ -61,7 +62,8 @@ struct IntakeDriver {
         }
     }
 
-    /// A failure is reported, but not thrown: it is no reason to reconnect or to delay messages.
+    /// Replays or discards dead letters on request. A failure only sets a warning, because it is no
+    /// reason to reconnect or to delay messages.
     func serveRequests() async throws {
         guard await letters.isDue else { return }
         do {
@@ -74,7 +76,7 @@ struct IntakeDriver {
         }
     }
 
-    /// Returns the failure of a lane, if there was one.
+    /// Sends the queues concurrently, and returns the first error, if any.
     private mutating func write(
         _ lanes: [[RequestPlan.Request]], batchID: String, connection: SourceConnection
     ) async throws -> (any Error)? {

@@ -57,7 +57,7 @@ final class MeshSession: Sendable {
         }
     }
 
-    /// Nil if the namespace does not exist or is not readable.
+    /// The namespace's data type, such as `log`. It is nil for a missing or unreadable namespace.
     func mergeKind(of name: String) async throws -> String? {
         if let known = mergeKinds.withLock({ $0[name] }) { return known }
         return try await policy(of: name)?.merge

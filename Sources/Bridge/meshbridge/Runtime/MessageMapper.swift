@@ -2,7 +2,7 @@
 
 import MeshBridgeCore
 
-/// Maps a source's messages, by its settings unless it does so itself.
+/// Turns a source's messages into writes, with the configured mapping or a `RowSource`'s own.
 struct MessageMapper: Sendable {
     let rows: (any RowSource)?
     let mapping: Mapping
@@ -20,7 +20,7 @@ struct MessageMapper: Sendable {
 
     func address(of write: MappedWrite) -> RecordAddress { withSite(RecordAddress(write)) }
 
-    /// An erasure names its site, where a write can leave it to the server.
+    /// Fills in the default site, so that addresses can be compared with those of erased records.
     private func withSite(_ record: RecordAddress) -> RecordAddress {
         RecordAddress(
             namespace: record.namespace, site: record.site ?? identity.site, key: record.key)

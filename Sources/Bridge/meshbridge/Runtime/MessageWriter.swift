@@ -5,7 +5,7 @@ import MeshClient
 
 /// Applies a source's writes to the mesh. It makes one attempt; the caller retries.
 struct MessageWriter: Sendable {
-    /// What became of a lane's writes before it ended.
+    /// The results of sending one queue of requests.
     struct Report: Sendable {
         var outcomes: [(position: Int, outcome: Intake.Outcome)] = []
         var written: [MappedWrite] = []
@@ -25,7 +25,7 @@ struct MessageWriter: Sendable {
 
     /// Sends requests in order, up to the first write that is refused or fails.
     ///
-    /// - Parameter batchID: the same for all attempts at the same held messages.
+    /// - Parameter batchID: the prefix of idempotency keys, which must be the same for retries.
     func write(lane: [RequestPlan.Request], batchID: String) async -> Report {
         var (report, stack) = (Report(), lane.reversed().map { $0[...] })
         do {
@@ -95,7 +95,7 @@ struct MessageWriter: Sendable {
                 (options.ifMatch, options.ifAbsent) = (ifMatch, ifAbsent)
                 return try await client.patch(
                     write.namespace, write.key, patch: body, options: options)
-            // In a batch the content type, which the publisher chose, is data and not a header.
+            // The batch API keeps the publisher's untrusted content type out of the HTTP headers.
             case .put(let body, let type): one = .put(write.key, body, type: type)
             case .increment(let by): one = BatchWrite(op: "increment", key: write.key, by: by)
             case .delete: one = .delete(write.key)
@@ -106,7 +106,6 @@ struct MessageWriter: Sendable {
         return try await client.batch(batch, options: options)
     }
 
-    /// Whether the key already holds this value.
     private static func isStored(_ write: MappedWrite, at client: NodeClient) async throws -> Bool {
         guard case .put(let body, _) = write.effect else { return false }
         do {

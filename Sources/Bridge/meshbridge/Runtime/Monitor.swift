@@ -5,7 +5,8 @@ import MeshBridgeCore
 import MeshClient
 import Synchronization
 
-/// The state, lag and counters of one connector, and operators' requests to it.
+/// The state, lag and counters of one connector, and operators' requests to it. The connector's
+/// runner updates it, and the `StatusReporter` and the metrics page read it.
 final class Monitor: Sendable {
     private static let standbyInterval = Duration.seconds(2)
 
@@ -15,7 +16,7 @@ final class Monitor: Sendable {
         var failures: UInt64 = 0
         /// The statuses of the site's connectors. Only a standby reads them all.
         var site: [ConnectorStatus] = []
-        /// Why the feed lacks some sites.
+        /// Why the change feed omits some sites, if a shard of the centre is unavailable.
         fileprivate var missing: String?
         /// Why the server delays some events.
         fileprivate var delay: String?
@@ -51,7 +52,7 @@ final class Monitor: Sendable {
         return reading
     }
 
-    /// A runner that reads true must deliver nothing more, because the operator is told so.
+    /// Reading true confirms the pause to the operator, so the caller must deliver nothing more.
     var isPaused: Bool { update { $0.noticeOperatorPause() || $0.ownPause != nil } }
     var isPausedByOperator: Bool { update { $0.noticeOperatorPause() } }
 
@@ -99,7 +100,7 @@ final class Monitor: Sendable {
         markWaiting(describe(error))
     }
 
-    /// A sink that delivers only some partitions' events counts as retrying.
+    /// A sink counts as retrying while the events of some shards are unavailable.
     func setMissing(_ ranges: [MissingRange]) {
         state.withLock { $0.missing = ranges.first?.message }
     }
@@ -119,7 +120,7 @@ final class Monitor: Sendable {
     func setRetainedBytes(_ bytes: UInt64) { update { $0.reported.retainedBytes = bytes } }
     func setErasures(_ progress: ConnectorErasures) { update { $0.reported.erasures = progress } }
 
-    /// Names what a skip would skip.
+    /// Names the event that blocks the connector, which an operator can then skip.
     func setBlocking(_ id: String?, subject: String?) {
         let blocking = id.map { ConnectorStatus.Blocking(id: $0, subject: subject?.abridged) }
         update { $0.reported.blocking = blocking }
@@ -137,7 +138,7 @@ final class Monitor: Sendable {
         if isNew, let message { Log.warning(name, message) }
     }
 
-    /// Stores a loss, which the status shows until an operator acknowledges it.
+    /// Stores a report of lost data, which the status shows until an operator acknowledges it.
     func reportGap(_ message: String) async throws {
         Log.warning(name, "gap: \(message)")
         let gap = ConnectorGap(

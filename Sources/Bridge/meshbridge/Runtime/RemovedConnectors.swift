@@ -3,13 +3,13 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Deals with the connectors that have a status but are no longer in the settings.
+/// Cleans up after connectors that still have a status record but are no longer configured.
 struct RemovedConnectors: Sendable {
     let settings: BridgeSettings
     let instance: String
     let mesh: MeshSession
 
-    /// Tells the operator what each has left at its target.
+    /// Warns about the data or the replication slot that each has left behind.
     ///
     /// - Parameter retiring: whether to delete the records that no operator needs any more.
     func review(retiring: Bool) async throws {
@@ -42,7 +42,7 @@ struct RemovedConnectors: Sendable {
 }
 
 extension MeshSession {
-    /// Stores and logs the status of a target that no sink serves, with the remedy in its error.
+    /// Stores and logs the status of a target that still holds data but no longer has a sink.
     func keepAsHolder(_ status: ConnectorStatus) async throws {
         let site: String = try await identify().site
         let command = "meshctl delete \(namespace) \(status.keys.status) --site \(site)"

@@ -2,7 +2,8 @@
 
 import MeshBridgeCore
 
-/// A source that maps its own messages and keeps its own position, so many can share a request.
+/// A source of table rows. It maps its own messages and stores its own position, so its writes need
+/// no individual idempotency keys and can be batched.
 ///
 /// Both methods must work without a connection, because they are also applied to dead letters.
 protocol RowSource: Source {

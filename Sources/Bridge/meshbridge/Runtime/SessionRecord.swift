@@ -6,7 +6,7 @@ import MeshClient
 /// Remembers in the mesh which session a source had at its broker. Without it, a lost session
 /// would look like a first start.
 struct SessionRecord: Sendable {
-    /// Both are nil only in a check, which opens no session.
+    /// `mesh` and `monitor` are nil only in `meshbridge check`, which opens no session.
     let mesh: MeshSession?
     let monitor: Monitor?
 
@@ -20,13 +20,14 @@ struct SessionRecord: Sendable {
         try await mesh.orClosed().write([.put(key, session.utf8, type: "text/plain")])
     }
 
-    /// A paused source receives nothing, and its next process would find the new session intact.
+    /// Reports lost messages at once. A paused source never calls `receive`, and after a restart
+    /// the new session would look intact.
     func reportLoss(_ gap: String?) async throws {
         if let gap { try await monitor.orClosed().reportGap(gap) }
     }
 }
 
 extension ConnectorKeys {
-    /// Holds a `SessionRecord`.
+    /// The key of the source's `SessionRecord`.
     var session: String { "session/" + status.dropFirst(Self.statusPrefix.count) }
 }

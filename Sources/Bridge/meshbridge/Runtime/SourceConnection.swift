@@ -6,10 +6,11 @@ import Synchronization
 /// A source whose `open` takes a lock but no messages, so that reopening causes no redelivery.
 protocol RelockingSource: Source {}
 
-/// Keeps an open source alive while its runner works or waits.
+/// Sends keep-alives on an open source while its messages are being stored, and tracks whether it
+/// still holds the lock that excludes standby bridges.
 final class SourceConnection: Sendable {
     private static let keepAliveInterval = Duration.seconds(1)
-    /// After a longer silence the process may have been frozen, and its lock taken.
+    /// Without a keep-alive for this long, the process may have been frozen and lost its lock.
     private static let trustInterval = Duration.seconds(3)
 
     private struct State {
@@ -28,8 +29,8 @@ final class SourceConnection: Sendable {
         hasLock = source is any RowSource || source is any RelockingSource
     }
 
-    /// Throws the loss of the connection only after `work` has ended. Receiving earlier would
-    /// make the broker redeliver, and RabbitMQ drops a message after 20 deliveries.
+    /// Runs `work`, and throws a connection failure only afterwards. Reconnecting and receiving
+    /// earlier would make the broker redeliver, and RabbitMQ drops a message after 20 deliveries.
     func keepingAlive(_ work: () async throws -> Void) async throws {
         state.withLock { $0.trustedUntil = .now + Self.trustInterval }
         try await withThrowingTaskGroup(of: Void.self) { group in

@@ -77,7 +77,7 @@ struct SourceRunner: Sendable {
         }
     }
 
-    /// Leaves the messages with the broker if the token or the server could store none of them.
+    /// Throws if the mesh would refuse every write, so that the messages stay at the broker.
     private func requireWriteAccess() async throws {
         let target = settings.mapping.namespace.constant
         try await mesh.require([target].compactMap(\.self))
@@ -93,7 +93,7 @@ struct SourceRunner: Sendable {
         } catch let problem as Problem
             where problem.refusesRequest && problem.code != ErrorCode.notGranted.rawValue
         {
-            // Any other refusal may concern only the sample key, or a server too old to tell.
+            // Other refusals may concern only the sample key, or come from an old server.
         }
     }
 }

@@ -4,7 +4,8 @@ import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
 
-/// Passes operators' requests to a connector's monitor, and writes its status record.
+/// Passes operators' requests to a connector's monitor, and writes its status to the mesh. The
+/// active process writes the primary status record, and a standby writes the secondary one.
 actor StatusReporter {
     /// Also limits how often a flapping connector writes.
     private static let tick = Duration.milliseconds(500)
@@ -24,7 +25,7 @@ actor StatusReporter {
         claim = StatusClaim(instance: monitor.reading.status.instance)
     }
 
-    /// Restores what outlasts a process. It must succeed before the connector starts.
+    /// Restores the previous process's status and requests. The connector must not start earlier.
     func load() async throws {
         try await mesh.require([])
         guard let old = try await read() else { return }
@@ -66,7 +67,7 @@ actor StatusReporter {
         let role = monitor.reading.condition.role
         let primary = try await read()
         let reading = monitor.reading
-        // The place was chosen for the earlier role.
+        // If the role changed during the read, the choice of status record is out of date.
         guard reading.hasStarted, reading.condition.role == role else { return }
         if role == .standby, let primary { inherit(primary) }
         let keys = monitor.keys
@@ -103,7 +104,7 @@ actor StatusReporter {
         return primary
     }
 
-    /// Only a connected runner measures these itself.
+    /// Copies the figures that a process cannot measure itself until it is connected.
     private func inherit(_ old: ConnectorStatus) {
         monitor.setDeadLetters(old.deadLetters)
         if let erasures = old.erasures { monitor.setErasures(erasures) }

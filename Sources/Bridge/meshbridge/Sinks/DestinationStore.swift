@@ -4,15 +4,18 @@ import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
 
-/// Remembers a sink's destination in the mesh. A destination that the sink leaves becomes a stopped
-/// connector, so erasures wait for it until the sink returns or an operator deletes its status.
+/// Stores a sink's destination in the mesh, to detect that the sink was pointed elsewhere.
+///
+/// The old destination still holds data, so it is listed as a stopped connector, and takes over the
+/// receipts that say which erasures (permanent removals) it has applied. Later erasures stay
+/// pending until the sink returns to it or an operator deletes its status.
 struct DestinationStore: Sendable {
     let destination: SinkDestination
     let mesh: MeshSession
     let monitor: Monitor
 
     /// Call this once the target is open, before any delivery. An interrupted call can be repeated,
-    /// and the order of its writes never lets a receipt count for the wrong place.
+    /// and the order of its writes never lets a receipt count for the wrong destination.
     func record() async throws {
         let sink: ConnectorStatus = monitor.reading.status
         let key = "destination/\(sink.name)"

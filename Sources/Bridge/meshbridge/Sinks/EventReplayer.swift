@@ -5,7 +5,7 @@ import MeshClient
 
 /// Sends the dead letters that an operator has asked to replay.
 actor EventReplayer {
-    /// Keeps the letter and the requests, so that their order holds.
+    /// Ends this round of replays, and keeps the remaining requests so that they stay in order.
     private struct Postponed: Error {}
 
     private let connection: SinkConnection
@@ -37,7 +37,7 @@ actor EventReplayer {
         } catch is Postponed {}
     }
 
-    /// Returns the reason if the letter stays.
+    /// Returns nil if the dead letter can be removed, or else the reason for keeping it.
     private func replay(_ event: FeedEvent, planner: DeliveryPlanner) async throws -> String? {
         switch EventReplay(event, current: try await current(event), nowMs: WallClock.milliseconds)
         {
@@ -67,7 +67,7 @@ actor EventReplayer {
     private func send(_ delivery: Delivery) async throws -> String? {
         let (report, failure) = await connection.send([delivery])
         if let failure, connection.isCheckpointing || failure is Standby {
-            // The feed gets its turn first, in case this letter always fails.
+            // Let new events go first after reconnecting, in case this dead letter always fails.
             _ = postpone(describe(failure), retryAfter: .seconds(5))
             throw failure
         }

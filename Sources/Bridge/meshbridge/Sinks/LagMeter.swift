@@ -4,13 +4,14 @@ import MeshBridgeCore
 import MeshClient
 import Synchronization
 
-/// Measures what a sink has yet to deliver, including events that its server delays.
+/// Periodically measures a sink's backlog in the change feed, including events that the server
+/// holds back (see `delayReason`).
 final class LagMeter: Sendable {
     private static let interval: Duration = .seconds(5)
     private static let intervalMax: Duration = .seconds(30)
-    /// A slow measurement is followed by a rest that is this many times as long.
+    /// The pause after a slow measurement is this multiple of its duration.
     private static let restFactor: Int = 10
-    /// A younger event may simply be on its way.
+    /// A more recent event may simply be in transit, and does not count as delayed.
     private static let delayMin: Duration = .seconds(1)
     private static let delayReason: String =
         "the server delays events because it lacks records that were already delivered, as after "
@@ -61,7 +62,7 @@ final class LagMeter: Sendable {
     }
 
     private func measure(from current: SinkProgress) async throws {
-        // A sink that is failing by itself would pay for the search without any gain.
+        // Looking for delayed events is costly, and pointless while the sink itself is failing.
         let isFailing: Bool = monitor.reading.status.state != .running
         let mayBeDelayed: Bool = state.withLock { $0.isCaughtUp || $0.isDelayed || !isFailing }
         let (backlog, isDelayed): (FeedBacklog, Bool) = try await mesh.site.ask { client in
@@ -80,7 +81,7 @@ final class LagMeter: Sendable {
                 try await mesh.events(of: current.pendingErasuresRequest) { $0.type == .erasure }
                     .count)
         } catch let problem as Problem where problem.mayRefuseErasures {
-            // `SinkFeed` has put this into the status.
+            // `SinkFeed` already reports this refusal as a warning.
         }
     }
 
@@ -95,9 +96,8 @@ final class LagMeter: Sendable {
         }
     }
 
-    /// Whether reading the feed to its end leaves an event unread that was there beforehand.
-    ///
-    /// A page that has caught up does not name the scopes that the server delays.
+    /// Whether an old event is still in the backlog after the feed has been read to its end. This
+    /// test is needed because the feed does not say that the server is holding events back.
     private static func delaysEvents(_ client: NodeClient, after start: SinkProgress) async throws
         -> Bool
     {

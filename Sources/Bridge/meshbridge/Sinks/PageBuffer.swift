@@ -4,9 +4,9 @@ import MeshBridgeCore
 import MeshClient
 import Synchronization
 
-/// Reads the feed ahead of a sink, as far as `ReadAhead` allows.
+/// Prefetches change feed pages while a sink delivers, up to the limit that `ReadAhead` sets.
 final class PageBuffer: Sendable {
-    /// It can take further pages from the buffer.
+    /// Handles one batch, and may take further ones from the buffer.
     typealias Consumer = (PageBatch, PageBuffer) async throws -> Void
 
     private let state = Mutex((pages: ReadAhead(), takenAt: ContinuousClock.now))
@@ -27,7 +27,7 @@ final class PageBuffer: Sendable {
             group.addTask {
                 while (try? await Task.sleep(for: .seconds(1))) != nil {
                     buffer.filled.continuation.yield()
-                    // Time alone can make room.
+                    // Wake the reader too, because the capacity grows when a batch takes long.
                     buffer.taken.continuation.yield()
                 }
             }

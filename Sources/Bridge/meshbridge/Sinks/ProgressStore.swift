@@ -3,7 +3,8 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Loads and stores a sink's progress, at the target if it can hold it and otherwise in the mesh.
+/// Loads and saves a sink's change feed position: at the target for a checkpointing sink, and
+/// otherwise in the mesh.
 actor ProgressStore {
     private static let saveInterval = Duration.seconds(2)
     /// How often a cursor is stored when nothing else has moved.
@@ -15,13 +16,12 @@ actor ProgressStore {
     private let mesh: MeshSession
     private let monitor: Monitor
     private let ledger: MeshLedger
-    /// Nil until it is loaded.
     private(set) var current: SinkProgress?
-    /// What the mesh held when the process started, or last was a standby.
+    /// The position found in the mesh at startup, or after this process was last a standby.
     private var recorded: FeedProgress?
     private var savedAt = ContinuousClock.now
     private var retryAt = ContinuousClock.now
-    /// How many delivered events a kill would repeat.
+    /// How many delivered events would be sent again after a crash.
     private var unsavedEvents = 0
 
     init(
@@ -36,8 +36,8 @@ actor ProgressStore {
         ledger = MeshLedger(mesh: mesh, keys: monitor.keys)
     }
 
-    /// Call this before the target is opened. It fixes the meaning of `start: now` in the mesh,
-    /// because the target may be down.
+    /// Call this before the target is opened. For a new sink with `start: now`, it saves the feed's
+    /// current end in the mesh, so that no event is missed while the target is down.
     func prepare() async throws {
         guard recorded == nil, filter.startsNow || !connection.isCheckpointing else { return }
         var progress = SinkProgress(try await ledger.load(), filter: filter)
@@ -66,7 +66,7 @@ actor ProgressStore {
         current?.bind(to: destination)
     }
 
-    /// Call this when another bridge delivers.
+    /// Discards the cached position. Call this when another bridge has taken over.
     func forget() { (current, recorded, unsavedEvents) = (nil, nil, 0) }
 
     func advance(by update: FeedProgressUpdate, events: Int, isCaughtUp: Bool) async throws {
@@ -84,7 +84,7 @@ actor ProgressStore {
         (savedAt, unsavedEvents) = (.now, 0)
     }
 
-    /// Saves at intervals, and whenever a kill could otherwise repeat more than one batch.
+    /// Saves at intervals, and whenever a crash could otherwise repeat more than one batch.
     func saveIfDue(beforeSending count: Int = 0) async {
         let now = ContinuousClock.now
         let isDue =

@@ -3,7 +3,7 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Opens a sink on demand, closes it after an error, and reports the gaps that it finds.
+/// Opens a sink on demand, closes it after an error, and reports any data loss that it detects.
 actor SinkConnection {
     private static let keepAliveInterval = Duration.milliseconds(750)
 
@@ -45,7 +45,8 @@ actor SinkConnection {
 
     /// Returns the outcomes, and the error that closed the connection, if any.
     ///
-    /// Only a refusal can name a key, because it goes into a dead letter, which an erasure removes.
+    /// Record keys can be personal data, so they are redacted from errors. A refusal keeps its key,
+    /// because it goes into a dead letter, which is removed if the record is erased.
     func send(_ deliveries: [Delivery]) async -> (report: SendReport, failure: (any Error)?) {
         var report = SendReport(count: deliveries.count)
         var failure: (any Error)?
@@ -65,7 +66,6 @@ actor SinkConnection {
         return redacted == text ? error : BridgeError(redacted)
     }
 
-    /// Nil unless the sink is checkpointing.
     func loadProgress() async throws -> FeedProgress? {
         try await closingOnError { try await (sink as? any CheckpointingSink)?.loadProgress() }
     }

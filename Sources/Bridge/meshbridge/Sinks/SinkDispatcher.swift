@@ -3,13 +3,14 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Carries out the steps of a `DeliveryQueue`, and passes operators' requests to it.
+/// Performs the I/O for a `DeliveryQueue`: it sends events, stores dead letters, waits, and applies
+/// operators' requests. After a stall, it drops buffered events whose records were erased.
 actor SinkDispatcher {
     private static let pollInterval = Duration.milliseconds(250)
     /// Shorter back-pressure is normal, and the status does not show it.
     private static let deferralGrace = Duration.seconds(1)
     private static let screenInterval = Duration.seconds(1)
-    /// This exceeds the batches that the sink and socket buffers hold during a stall.
+    /// How many batches to filter after a stall. It exceeds what the sink and sockets can buffer.
     private static let screenedBatches = ReadAhead.batchesMax + 32
 
     private let connection: SinkConnection
@@ -26,7 +27,7 @@ actor SinkDispatcher {
     private var shown: Delivery?
     /// The id of the delivery at which the last call failed although the target was reachable.
     private var failedID: String?
-    /// The latest refusals, one of which a pause quotes.
+    /// The latest refusals, kept to redact the record key when the reason for a pause quotes one.
     private var refusals: [(reason: String, key: KeyRedaction)] = []
     private var isWaitShown = false
     /// Whether the previous call on this connection had a refusal.
@@ -55,14 +56,14 @@ actor SinkDispatcher {
         dropErased()
     }
 
-    /// Call this once the progress has passed the batch.
+    /// Call this once the feed position has advanced past the batch.
     func finishBatch() async throws {
         filed = []
         for delivery in queue.redeemed { try await letters.store.remove(delivery.event.letterID) }
         queue.load([])
     }
 
-    /// Opens the connection if necessary. No event blocks a sink whose target is down.
+    /// Opens the connection if necessary. If the target is down, no event is shown as blocking.
     func connect() async throws {
         do { try await connection.open() } catch {
             failedID = nil
@@ -110,7 +111,7 @@ actor SinkDispatcher {
             try await letters.add(delivery, reason: reason)
             queue.finishFiling()
             filed.insert(delivery.id)
-            // Many letters take longer than a heartbeat.
+            // Storing many dead letters can take longer than the broker's heartbeat interval.
             try await connection.keepAlive()
         case .send where monitor.isPausedByOperator, .halted: try await wait(Self.pollInterval)
         case .wait(let delay): try await wait(min(delay, Self.pollInterval))
@@ -172,8 +173,8 @@ actor SinkDispatcher {
         guard hasProgress || isExpected, !isVoid, !(failure is Standby), !Task.isCancelled else {
             throw failure
         }
-        // Some brokers disconnect after each refusal. A back-off would prolong a run of refusals,
-        // and a repair during the run makes dead letters of the valid events before it.
+        // Some brokers disconnect after each refusal, so reconnect without a back-off. That reaches
+        // the pause sooner: if the target is repaired before it, valid events become dead letters.
         Log.warning(monitor.name, "reconnecting: \(describe(failure))")
     }
 
@@ -199,7 +200,8 @@ actor SinkDispatcher {
         try await Task.sleep(for: delay)
     }
 
-    /// A sink reads its secrets when it connects. A checkpointing one fails if they are wrong.
+    /// Closes the sink so that it rereads its secrets. A checkpointing sink needs no such help,
+    /// because wrong secrets make its connection fail.
     private func renewCredentials() async {
         if !connection.isCheckpointing { await connection.close() }
     }

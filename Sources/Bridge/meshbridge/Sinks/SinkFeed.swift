@@ -4,7 +4,8 @@ import MeshBridgeCore
 import MeshClient
 import Synchronization
 
-/// Follows the feed with missed erasures, or without them if the server or the token forbids it.
+/// Follows the change feed for a sink, and requests the erasures (permanent removals of records)
+/// that the sink has missed. If the server refuses that, it falls back to a plain request.
 final class SinkFeed: Sendable {
     /// How long a sink goes without missed erasures before it asks again.
     private static let fallbackPeriod = Duration.seconds(600)
@@ -13,8 +14,8 @@ final class SinkFeed: Sendable {
 
     private let mesh: MeshSession
     private let monitor: Monitor
-    /// This lasts until the fallback has connected. Each failure moves on to another server, so
-    /// alternating requests might never reach the only one that is up with the right request.
+    /// The refusal, kept until the fallback has connected. Each failure moves on to another server,
+    /// so if the two requests alternated, the only live server might never get the plain one.
     private let refusal = Mutex<Problem?>(nil)
 
     init(mesh: MeshSession, monitor: Monitor) {
@@ -22,7 +23,7 @@ final class SinkFeed: Sendable {
         self.monitor = monitor
     }
 
-    /// Returns when the caller should call it again, with the progress of that time.
+    /// Passes batches to `consume`. If this returns, call it again with the current position.
     func follow(from progress: SinkProgress, consume: PageBuffer.Consumer) async throws {
         if let problem = refusal.withLock({ $0 }) {
             return try await follow(progress.request, despite: problem, consume: consume)

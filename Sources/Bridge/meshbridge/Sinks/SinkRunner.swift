@@ -3,10 +3,11 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Delivers the feed to one sink, a batch at a time.
+/// Delivers the change feed to one sink, a batch at a time. The feed position advances only when
+/// every event of the batch is confirmed or a dead letter.
 ///
-/// A batch and the feed's connection outlast failures of the target, and a failure of the feed
-/// takes effect after the batch. Only a checkpointing sink starts again from its stored progress.
+/// If the target fails, the batch is retried while the feed stays connected. Only a checkpointing
+/// sink restarts from its stored position. A failure of the feed takes effect after the batch.
 final class SinkRunner: Sendable {
     private static let resetWarning =
         "a reset was interrupted and starts again; if this lasts, the target is too slow or "
@@ -62,7 +63,7 @@ final class SinkRunner: Sendable {
                         await progress.forget()
                         monitor.setWarning("reset", nil)
                     }
-                    // This task may be cancelled, but a new one is not.
+                    // Clean up in a new task, because this one may be cancelled.
                     await Task {
                         await progress.save()
                         await connection.close()
@@ -158,7 +159,8 @@ final class SinkRunner: Sendable {
         monitor.markRunning(events: events)
     }
 
-    /// Repeats `work` without leaving the feed, whose next connection would restart every reset.
+    /// Retries `work` while the feed stays connected. Reconnecting would restart any reset (a
+    /// resend of all current records) from its beginning.
     private func retryingInPlace(_ work: () async throws -> Void) async throws {
         if connection.isCheckpointing { return try await work() }
         let standby: Standby? = try await monitor.retrying {

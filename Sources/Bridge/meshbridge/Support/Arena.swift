@@ -36,7 +36,6 @@ final class Arena {
 }
 
 extension String {
-    /// Reads a C string that may be null.
     init?(nullable text: UnsafePointer<CChar>?) {
         guard let text else { return nil }
         self.init(cString: text)

@@ -4,11 +4,11 @@ import CCurl
 import FoundationEssentials
 import MeshBridgeCore
 
-/// Makes the signed requests of a webhook, with the secrets that its files held at creation.
+/// Builds a webhook's signed requests. It reads the secret files once, when it is created.
 struct WebhookRequests {
     private static let connectSeconds = 10
     private static let silenceSeconds = 30
-    /// A receiver that trickles its response is never silent.
+    /// Bounds a response that trickles in, and so never reaches the idle timeout.
     private static let totalSeconds = 300
 
     private let settings: WebhookSettings

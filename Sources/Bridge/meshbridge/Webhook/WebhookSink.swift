@@ -22,7 +22,7 @@ actor WebhookSink: Sink {
 
     var window: SendWindow { .onePerScope }
 
-    /// A request would be an event, so this only connects.
+    /// Only connects, because the receiver would treat any request as an event.
     func check() throws { try WebhookRequests(settings).probe() }
 
     func open() throws {

@@ -4,12 +4,15 @@ import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
 
-/// The connector must keep the refused event, and serve requests until there is room.
+/// The connector must hold the refused event until an operator replays or discards dead letters.
 struct DeadLettersFull: Error, CustomStringConvertible {
     var description: String { "the dead letters have reached their limit; replay or discard some" }
 }
 
-/// One connector's dead letters. Its runner calls the methods one at a time.
+/// One connector's dead letter queue, which is stored in the mesh.
+///
+/// It carries out operators' requests to replay or discard letters, and removes the letters of
+/// erased (permanently removed) records. The connector's runner calls one method at a time.
 actor DeadLetters<Payload: Codable & Sendable> {
     /// Delivers a payload again, and returns the reason if its letter must stay.
     typealias Replay = @Sendable (Payload, LetterIndex.Entry) async throws -> String?
@@ -32,8 +35,8 @@ actor DeadLetters<Payload: Codable & Sendable> {
     private var nextReview = ContinuousClock.now
     private var nextLog = ContinuousClock.now
 
-    /// - Parameter change: is recomputed at each start, because a corrected mapping can find a
-    ///   record that was unknown when the letter arrived.
+    /// - Parameter change: finds the record that a payload concerns. It runs again at each start,
+    ///   because a corrected mapping can find a record that was unknown when the letter arrived.
     init(
         mesh: MeshSession, monitor: Monitor, ack: String?,
         change: @escaping @Sendable (Payload) -> LetterChange?
@@ -51,7 +54,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
 
     func contains(_ id: String) -> Bool { index.entries[id] != nil }
 
-    /// Reads the letters, and does what needs no target: erasures and discards.
+    /// Reads the letters, and applies erasures and discards, which need no connection to a target.
     func load() async throws {
         try await refresh()
         (queue, nextReview) = ([], .now)
@@ -124,7 +127,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
         try await serve { payload, _ in try await replay(payload) }
     }
 
-    /// Carries out operators' requests for one turn, if one is due.
+    /// Carries out operators' requests for one time slice, if a poll is due.
     func serve(replay: Replay) async throws {
         guard isDue else { return }
         nextPoll = .now + Self.pollInterval
@@ -176,7 +179,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
         nextReview = .now + Self.reviewInterval
     }
 
-    /// Follows what operators and another process of this name have done to the letters.
+    /// Updates the index with changes made by operators or by another process of this bridge.
     private func refresh() async throws {
         let (letters, invalid) = try await store.letters()
         monitor.setWarning("invalid_letter", invalid.first.map { "\($0) is no valid dead letter" })
@@ -193,7 +196,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
         monitor.setDeadLetters(letters.count)
     }
 
-    /// Reads the letters of one part by the page, which saves a start two requests for each.
+    /// Loads single-part payloads a page at a time, which saves two requests per letter at startup.
     private func insertSmall(among letters: [DeadLetter]) async throws {
         var wanted: [String: DeadLetter] = [:]
         for letter in letters where letter.parts == 1 {
@@ -211,7 +214,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
         }
     }
 
-    /// Returns false if the mesh cannot tell its erasures now, so that a replay has to wait.
+    /// Returns false if the erasures cannot be fetched now, in which case replays must wait.
     @discardableResult
     private func applyErasures() async throws -> Bool {
         var (erasures, isCurrent) = ([FeedEvent](), true)

@@ -3,8 +3,8 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Finds the erasures that happened while a sink was stalled. The feed reports them too, but only
-/// after the erased events that it had already sent.
+/// Fetches recent erasures (permanent removals of records), so that a stalled sink can drop the
+/// erased events that it has buffered. The feed reports an erasure only after those events.
 struct ErasureScreen {
     private static let erasuresMax = 256
 
@@ -22,7 +22,7 @@ struct ErasureScreen {
             erasures.sort { ($0.erased?.beforeMs ?? 0) < ($1.erased?.beforeMs ?? 0) }
             return Removals(erasures.suffix(Self.erasuresMax))
         } catch let problem as Problem where problem.mayRefuseErasures {
-            // `SinkFeed` has put this into the status.
+            // `SinkFeed` already reports this refusal as a warning.
             return nil
         } catch {
             if !Task.isCancelled {

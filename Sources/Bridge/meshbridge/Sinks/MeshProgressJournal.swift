@@ -3,7 +3,7 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Keeps a sink's progress in the bridge's namespace, for targets that cannot hold it.
+/// Stores a sink's change feed position in the mesh, for targets that cannot store it themselves.
 actor MeshLedger {
     private let mesh: MeshSession
     private let prefix: String

@@ -4,13 +4,13 @@ import MeshClient
 import Synchronization
 
 extension SiteClient {
-    /// Like `ask`, for a request that another partition of the centre may have to serve.
+    /// Sends a request with failover, when it may be forwarded to another shard of the centre.
     ///
-    /// `ask` throws the last server's failure. That is often a refused connection to the dead
-    /// partition itself, while only a live server's response names the partition and the site.
-    nonisolated func askOwner<Answer: Sendable>(
-        _ work: @Sendable (NodeClient) async throws -> Answer
-    ) async throws -> Answer {
+    /// Plain failover throws the last server's error, which is often just a refused connection to
+    /// the failed shard. This prefers a live server's error, which names the shard and the site.
+    nonisolated func askOwner<Value: Sendable>(
+        _ work: @Sendable (NodeClient) async throws -> Value
+    ) async throws -> Value {
         let outage: Mutex<Problem?> = Mutex(nil)
         do {
             return try await ask { client in

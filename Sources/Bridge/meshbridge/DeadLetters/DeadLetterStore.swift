@@ -4,7 +4,8 @@ import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
 
-/// Reads and writes the records of one connector's dead letters.
+/// Stores one connector's dead letters as mesh records. Each letter has a metadata record, and its
+/// payload is split into parts that fit a record.
 struct LetterStore: Sendable {
     static let partBytesMax = 48 << 10
     private static let batchWritesMax = 1000
@@ -16,7 +17,7 @@ struct LetterStore: Sendable {
 
     private var histories: String { "replay-" + keys.deadLetters }
 
-    /// Also returns the keys of the records that are no valid letters.
+    /// Returns all letters, and the keys of any records that are not valid letters.
     func letters() async throws -> (letters: [DeadLetter], invalid: [String]) {
         var (letters, invalid) = ([DeadLetter](), [String]())
         for record in try await list(keys.deadLetters) {
@@ -32,7 +33,6 @@ struct LetterStore: Sendable {
         return (letters, invalid)
     }
 
-    /// Nil if a part is missing.
     func payload(of letter: DeadLetter) async throws -> Data? {
         var json = Data()
         for key in partKeys(of: letter) {
@@ -50,7 +50,7 @@ struct LetterStore: Sendable {
         }
     }
 
-    /// The payload dates a letter, because each refusal rewrites the letter's own record.
+    /// Returns the payload's timestamp, because each failed replay rewrites the metadata record.
     func storedMs(of letter: DeadLetter) async throws -> UInt64? {
         let key = keys.payload(letter.id, part: 0)
         return try await mesh.site.ask {
@@ -58,7 +58,7 @@ struct LetterStore: Sendable {
         }.records.first?.writtenMs
     }
 
-    /// The letter comes after its parts, so that every listed letter is complete.
+    /// Writes the metadata after the payload, so that every listed letter is complete.
     func add(_ letter: DeadLetter, parts: [ArraySlice<UInt8>], replacing old: DeadLetter?)
         async throws
     {
@@ -72,13 +72,13 @@ struct LetterStore: Sendable {
         try await mesh.write(letters.map { try .put(keys.deadLetters + $0.id, json: $0) }, ack: ack)
     }
 
-    /// The letter goes last, so that no payload remains unlisted.
+    /// Deletes the metadata last, so that a crash leaves no orphaned payload.
     func remove(_ letter: DeadLetter) async throws {
         try await delete(
             partKeys(of: letter) + [keys.requests + letter.id, keys.deadLetters + letter.id])
     }
 
-    /// The requests by letter id, as they were at one moment, or nil while they keep changing.
+    /// A consistent view of the replay and discard requests by letter id; nil if they are changing.
     ///
     /// `meshctl` writes them in arrival order, but they are listed by id. One pass over several
     /// pages could therefore see a later request and miss an earlier one.
@@ -99,7 +99,7 @@ struct LetterStore: Sendable {
         }
     }
 
-    /// Leaves a request that an operator has replaced meanwhile.
+    /// Deletes a request, unless an operator has replaced it meanwhile.
     func removeRequest(for id: String, etag: String) async throws {
         do {
             try await mesh.write([BatchWrite(op: "delete", key: keys.requests + id, ifMatch: etag)])

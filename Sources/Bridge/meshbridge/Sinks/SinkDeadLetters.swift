@@ -3,7 +3,8 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Keeps a sink's dead letters in step with its erasure receipts.
+/// A sink's dead letters. If the target refuses an erasure (the permanent removal of records), this
+/// also records the refusal, so that the erasure is not reported as complete.
 actor SinkLetters {
     private static let maintenanceInterval = Duration.seconds(2)
 
@@ -31,7 +32,7 @@ actor SinkLetters {
         }
     }
 
-    /// True once after a letter has found no room.
+    /// Returns whether the last failed `add` hit the dead letter limit, and clears that flag.
     func takeIsFull() -> Bool { exchange(&isFull, with: false) }
 
     func containsAll(_ deliveries: [Delivery]) async -> Bool {
@@ -41,13 +42,13 @@ actor SinkLetters {
         return true
     }
 
-    /// Serves discards and erasures while the sink cannot send.
+    /// Removes discarded and erased dead letters while the sink cannot send.
     func maintain() async {
         let began = ContinuousClock.now
         guard began >= nextMaintenance else { return }
         do {
             try await store.load()
-            // Listing many letters takes long.
+            // Listing many dead letters is slow, so the interval grows with the time taken.
             nextMaintenance = .now + Self.maintenanceInterval + began.duration(to: .now) * 20
         } catch {
             guard !Task.isCancelled else { return }

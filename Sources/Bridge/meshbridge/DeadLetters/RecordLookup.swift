@@ -4,16 +4,16 @@ import MeshBridgeCore
 import MeshClient
 
 extension MeshSession {
-    /// All erasures that a server has applied to a namespace, as hashes.
+    /// Returns all erasures (permanent removals of records) in a namespace, with hashed keys.
     ///
-    /// Release 0.2.0 refuses the request, and so does any server for a token limited to a prefix.
+    /// Version 0.2.0 refuses the request, and so does any server for a token limited to a prefix.
     func erasures(in namespace: String, sites: [String]? = nil) async throws -> [FeedEvent] {
         var request = FeedRequest(namespaces: [namespace], sites: sites, follow: false, start: .now)
         request.erasures = true
         return try await events(of: request) { $0.type == .erasure }
     }
 
-    /// Nil if the write's key has neither a value nor a tombstone.
+    /// The current version of the write's key, or nil if it has neither a value nor a tombstone.
     func state(before write: MappedWrite) async throws -> ReplayHistory.State? {
         do {
             let versions = try await site.ask {
@@ -26,7 +26,7 @@ extension MeshSession {
         }
     }
 
-    /// Only the feed dates a tombstone. It reads the whole scope, so it is asked last.
+    /// Only the change feed has a tombstone's timestamp. It scans the scope, so it is read last.
     private func tombstone(before write: MappedWrite) async throws -> ReplayHistory.State? {
         let etag = try await site.ask {
             try await KeyVersion.etag(of: write.key, in: write.namespace, site: write.site, at: $0)
@@ -39,7 +39,7 @@ extension MeshSession {
         return ReplayHistory.State(etag: etag, writtenMs: found.last?.writtenMs ?? .max)
     }
 
-    /// Reads the feed to its end. The request must not follow it.
+    /// Reads the change feed to its end. `request.follow` must be false.
     func events(of request: FeedRequest, where isWanted: @Sendable (FeedEvent) -> Bool)
         async throws -> [FeedEvent]
     {
