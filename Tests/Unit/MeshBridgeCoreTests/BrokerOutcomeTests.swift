@@ -4,7 +4,7 @@ import MeshBridgeCore
 import Testing
 
 @Suite struct PublisherConfirmsTests {
-    @Test func aMultipleConfirmKeepsEarlierRejectionsAndReturns() {
+    @Test func `a cumulative confirm preserves earlier rejections and returns`() {
         var confirms = PublisherConfirms()
         let ids = ["a", "b", "c", "d"]
         for id in ids { confirms.recordPublish(id) }
@@ -26,7 +26,7 @@ import Testing
         return report.outcomes
     }
 
-    @Test func aStateThatOvertookAFailedOneStaysUnconfirmed() {
+    @Test func `an event stays unconfirmed if an earlier one with its key failed`() {
         var round = ProduceRound()
         for (index, key) in ["a", "b", "a"].enumerated() {
             round.recordProduce(of: index, key: key)
@@ -36,7 +36,7 @@ import Testing
         #expect(round.suspects.isEmpty)
     }
 
-    @Test func aDeletionWaitsForItsTombstone() {
+    @Test func `a deletion is confirmed only after its Kafka tombstone`() {
         var round = ProduceRound()
         for _ in 0..<2 { round.recordProduce(of: 0, key: "a") }
         round.recordReport(of: 0, failure: nil)
@@ -45,7 +45,7 @@ import Testing
         #expect(outcomes(of: round, count: 1) == [.confirmed])
     }
 
-    @Test func onlyARecordThatWasSentAloneIsRefused() {
+    @Test func `an invalid record is refused only if it was sent alone`() {
         var round = ProduceRound()
         round.recordProduce(of: 0, key: "a")
         round.recordReport(of: 0, failure: .invalid("bad"))

@@ -4,7 +4,7 @@ import MeshBridgeCore
 import Testing
 
 @Suite struct ColumnTypeTests {
-    @Test func `a number fits exactly when arithmetic says so`() {
+    @Test func `a number is accepted only if the column holds it without loss`() {
         let price = ColumnType.fixed(precision: 3, scale: 2)
         for thousandths in stride(from: -11_000, through: 11_000, by: 25) {
             let whole: String? = thousandths % 1000 == 0 ? String(thousandths / 1000) : nil
@@ -32,7 +32,7 @@ import Testing
         "id: text", "a: money", "a: 'numeric(2,3)'", "a: 'text; DROP TABLE x'", "a: {field: b}",
         "a: {field: 'b[].c', type: text}",
     ])
-    func `a mistaken column is refused`(column: String) {
+    func `an invalid column definition is rejected`(column: String) {
         let sink = "type: postgres, url: 'postgresql://db', namespaces: a, columns: {\(column)}"
         let error = #expect(throws: BridgeError.self) { try settings("sinks: {out: {\(sink)}}") }
         #expect(error?.description.contains("sinks.out.columns.") == true)

@@ -112,7 +112,7 @@ private struct Model {
         }
     }
 
-    @Test func `the wait that a target asks for is kept, up to an hour`() {
+    @Test func `a target's retry delay is respected, up to an hour`() {
         for (asked, waited) in [(120, 120), (1_000_000, 3600)] {
             var model = Model()
             model.load(0..<1)
@@ -123,7 +123,7 @@ private struct Model {
         }
     }
 
-    @Test func `an outage replaces the reason of an earlier deferral`() {
+    @Test func `an outage clears the reason for an earlier deferral`() {
         var model = Model()
         model.load(0..<1)
         model.run(seconds: 1) { _, _ in .deferred("busy") }
@@ -132,7 +132,7 @@ private struct Model {
         #expect(model.queue.deferral == nil)
     }
 
-    @Test func `a wrong secret leaves no dead letters and no disorder`() {
+    @Test func `after a wrong secret is fixed, all refused events arrive in order`() {
         for window in Self.windows {
             var model = Model(window: window)
             for batch in [0..<1, 1..<4, 4..<200] {
@@ -146,14 +146,14 @@ private struct Model {
         }
     }
 
-    @Test func `probes get past bad events without an operator`() {
+    @Test func `a paused queue gets past invalid events without an operator`() {
         var model = Model()
         model.load(0..<40)
         model.run(seconds: 600) { number, _ in number < 30 ? .refused("bad") : .confirmed }
         #expect(model.letters == Set(0..<30) && model.confirmed == Array(30..<40))
     }
 
-    @Test func `a premature resume does not empty the backlog`() {
+    @Test func `resuming too early makes only ten dead letters and pauses again`() {
         var model = Model()
         model.load(0..<100)
         model.run(seconds: 1) { _, _ in .refused("bad") }
@@ -173,7 +173,7 @@ private struct Model {
         #expect(model.letters == [0] && model.confirmed == [1, 2])
     }
 
-    @Test func `a retraction removes the earlier entries of its batch`() {
+    @Test func `a log entry is not delivered if the same batch retracts it`() {
         func event(_ type: FeedEvent.Kind, sequence: UInt64) -> FeedEvent {
             var event = FeedEvent(type: type, id: "\(type)\(sequence)", scope: "s", namespace: "n")
             (event.author, event.life, event.sequence) = ("a", "1", sequence)

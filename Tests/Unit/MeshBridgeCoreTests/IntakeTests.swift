@@ -4,7 +4,7 @@ import MeshBridgeCore
 import Testing
 
 @Suite struct IntakeTests {
-    /// Each topic is a key, and the mapping refuses those that end with `?`.
+    /// Returns a queue of messages whose topics are their keys. Those ending in `?` are refused.
     private func holding(_ topics: [String], concurrency: Int = 1, shares: Bool = false) -> Intake {
         var intake = Intake(plan: RequestPlan(concurrency: concurrency, sharesRequests: shares))
         let messages = topics.enumerated().map { Message(topic: $1, body: Array("\($0)".utf8)) }
@@ -44,7 +44,7 @@ import Testing
                     durable.append(Int(String(decoding: message.body ?? [], as: UTF8.self)) ?? -1)
                     intake.recordLetter(isNew: true)
                 case .pause:
-                    Issue.record("a short run paused the source")
+                    Issue.record("fewer than ten refusals paused the source")
                     return
                 }
             }
@@ -55,7 +55,7 @@ import Testing
         }
     }
 
-    @Test func `a resume starts a new run, and a skip or a timeout passes one message`() {
+    @Test func `a resume allows ten more dead letters, and a skip or a timeout one`() {
         var intake = holding(Array(repeating: "a?", count: 40))
         var counts = [storeLetters(&intake)]
         for wake in [Intake.Wake.timedOut, .skipped, .resumed] {
@@ -65,20 +65,20 @@ import Testing
         #expect(counts == [10, 1, 1, 10])
     }
 
-    @Test func `messages that are letters already make no run`() {
+    @Test func `messages that are already dead letters do not cause a pause`() {
         var intake = holding(Array(repeating: "a?", count: 40))
         let count = storeLetters(&intake, areNew: false)
         #expect(count == 40)
     }
 
-    @Test func `rows share requests up to the first one that is refused`() {
+    @Test func `rows are batched into requests up to the first refused row`() {
         var intake = holding((0..<2500).map { "k\($0)" } + ["a?", "b"], shares: true)
         var sizes: [Int] = []
         if case .write(let lanes)? = intake.next() { sizes = lanes.joined().map(\.count) }
         #expect(sizes == [1000, 1000, 500])
     }
 
-    @Test func `a source needs a grant for its records and one for its letters`() throws {
+    @Test func `a source needs write grants for its records and its dead letters`() throws {
         try WriteGrants(["own:w", "prices:a:eu/"]).require(target: "prices", letters: "own")
         try WriteGrants(["*:w"]).require(target: nil, letters: "own")
         for grants in [["*:r", "own:w"], ["prices:w", "own:r"]] {

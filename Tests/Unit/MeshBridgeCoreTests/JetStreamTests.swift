@@ -26,7 +26,7 @@ import Testing
         #expect(read("thanks") == nil)
     }
 
-    @Test func `only a break behind a stored message ends chaining`() throws {
+    @Test func `a last-id mismatch stops pipelining only after a stored message`() throws {
         var ordering = limited(replicas: 1)
         let broken = StreamResponse.failed(code: 10_070, reason: "wrong last id")
         for previous in [full, broken, .duplicate(sequence: 1)] {
@@ -37,7 +37,7 @@ import Testing
         #expect(ordering.window == .onePerScope)
     }
 
-    @Test func `a replicated stream gets a new id only after a definite refusal`() throws {
+    @Test func `a retry to a replicated stream gets a new id only after a refusal`() throws {
         var ordering = limited(replicas: 3)
         let outcome = try ordering.outcome(of: .duplicate(sequence: 0), after: nil, id: "a")
         #expect(outcome != .confirmed)
@@ -47,7 +47,7 @@ import Testing
         #expect(StreamOrdering.deliveryID(of: "a~1") == "a")
     }
 
-    @Test func `messages that other workers may have taken are not a gap`() {
+    @Test func `messages that other consumers may have taken do not count as lost`() {
         var stream = StreamState()
         (stream.first, stream.subjects, stream.removesConsumed) = (10, ["a.>"], true)
         #expect(stream.dropped(after: 5, filter: "a.>") == 4)

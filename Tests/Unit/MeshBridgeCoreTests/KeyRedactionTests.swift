@@ -14,7 +14,7 @@ struct KeyRedactionTests {
         ["ted", "rejected all%2Fted", "rejected all%2F<7>"],
         ["a", "a queue is full", "a queue is full"],
     ])
-    func replacesEachSpellingOfTheKey(example: [String]) {
+    func `a key in an error is replaced by the event id in any encoding`(example: [String]) {
         #expect(KeyRedaction(key: example[0], id: "7").applied(to: example[1]) == example[2])
     }
 }

@@ -47,7 +47,7 @@ import Testing
     }
 
     @Test(arguments: [(1, false, true), (1, true, false), (20, false, false)])
-    func `only frequent drops without an outage mean another client`(
+    func `only frequent disconnects without an outage indicate a shared client id`(
         seconds: Int, hasOutages: Bool, yields: Bool
     ) {
         var contention = MQTTContention()

@@ -18,7 +18,7 @@ import Testing
             .write(for: message, ownSource: here.eventSource)
     }
 
-    @Test func `templates take levels, headers and members, and treat values as data`() throws {
+    @Test func `templates expand topic levels, headers and JSON fields only once`() throws {
         let write = try map(
             #"{"a":{"n":12345678901234567890},"b":"{topic}"}"#,
             with: "site: '{topic.2}', key: '{topic.3+}/{header.Till}/{json.a.n}/{json.b}'")

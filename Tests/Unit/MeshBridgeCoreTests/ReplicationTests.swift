@@ -15,8 +15,8 @@ import Testing
             position, slot: ReplicationSlot(confirmed: slot, end: end), server: "s", version: "v")
     }
 
-    /// Streams the prices 0 to 8 of one record, three to a transaction, in batches of `size`. It
-    /// crashes between writing the batch `crash` and storing that it did.
+    /// Streams the prices 0 to 8 of one record, three per transaction, in batches of `size`, and
+    /// returns those written. It crashes after writing batch number `crash`, before its checkpoint.
     private func run(_ stored: inout Position, slot: LSN, size: Int, crash: Int?) throws -> [Int] {
         var cursor = try resume(stored, slot: slot)
         var written: [Int] = []
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test(arguments: 1...9, 1...9)
-    func noPriceReturnsWhateverTheBatchesBeforeAndAfterACrash(before: Int, after: Int) throws {
+    func `a crash never reverts a value, for any batch sizes`(before: Int, after: Int) throws {
         for crash in 1...9 {
             for slotMovesBack in [false, true] {
                 var stored = start
@@ -52,7 +52,7 @@ import Testing
         }
     }
 
-    @Test func aSlotThatDoesNotFitNeedsASnapshot() {
+    @Test func `a slot that does not match the checkpoint requires a snapshot`() {
         #expect(throws: SnapshotNeeded.noPosition) { try resume(nil, slot: 5) }
         #expect(throws: SnapshotNeeded.slotLost) { try resume(start, slot: nil) }
         #expect(throws: SnapshotNeeded.slotAhead) { try resume(start, slot: 6) }
@@ -60,7 +60,7 @@ import Testing
     }
 
     @Test(arguments: [LSN(29), 30, 31])
-    func anotherTransactionInPlaceOfTheLastNeedsASnapshot(commit: LSN) throws {
+    func `a diverged transaction history requires a snapshot`(commit: LSN) throws {
         var stored = start
         _ = try run(&stored, slot: 5, size: 1, crash: nil)
         let resumed = try resume(stored, slot: 5)
@@ -72,7 +72,7 @@ import Testing
         }
     }
 
-    @Test func anUpdateIsDecodedOnlyAtItsFullLength() throws {
+    @Test func `an update message is decoded, unless it is truncated or too long`() throws {
         let header = "w" + String(repeating: "\0", count: 24)
         let bytes = Array("\(header)U\0\0\0\u{7}K\0\u{1}nN\0\u{2}t\0\0\0\u{1}5u".utf8)
         guard case .change(let change) = try ReplicationMessage(bytes) else {

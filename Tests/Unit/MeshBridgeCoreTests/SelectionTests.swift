@@ -29,7 +29,7 @@ import Testing
         "filter: {_key: a}", "delete_when: {}", "value: 'lines[].sku'",
         "operation: increment, amount: 1, empty: delete",
     ])
-    func `a mistaken setting is refused`(option: String) {
+    func `an invalid filter or value setting is rejected`(option: String) {
         #expect(throws: BridgeError.self) { try mapping("key: a, \(option)") }
     }
 

@@ -11,7 +11,7 @@ func settings(_ connectors: String) throws -> BridgeSettings {
 }
 
 @Suite struct SettingsTests {
-    @Test func `defaults, relative files and grants`() throws {
+    @Test func `settings resolve relative paths, and derive grants and skipped sources`() throws {
         let all = try settings(
             """
             metrics: "[::1]:7375"

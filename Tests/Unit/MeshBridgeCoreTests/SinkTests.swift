@@ -17,7 +17,7 @@ private func marker(_ type: FeedEvent.Kind, id: String) -> FeedEvent {
 }
 
 @Suite struct SinkTests {
-    @Test func `echoes are skipped, except for the states of a reset`() {
+    @Test func `writes from the sink's own broker are skipped, except in a snapshot`() {
         var planner = DeliveryPlanner(skippedOrigins: ["own"])
         let deliveries = planner.deliveries(for: [
             change("a", origin: "own"), change("b", origin: "other"), marker(.reset, id: "r"),
@@ -51,7 +51,7 @@ private func marker(_ type: FeedEvent.Kind, id: String) -> FeedEvent {
         #expect(Timestamp.rfc3339(.max) == nil)
     }
 
-    @Test func `merged pages keep removals`() {
+    @Test func `merging feed pages preserves the removal of a progress entry`() {
         var batch = PageBatch()
         for scopes: [String: [String: String?]] in [
             ["s": ["a": "1", "b": "1"]], ["s": ["a": nil]],

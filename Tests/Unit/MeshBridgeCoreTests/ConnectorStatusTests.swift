@@ -11,7 +11,7 @@ private func status(of instance: String) -> ConnectorStatus {
 }
 
 @Suite struct StatusClaimTests {
-    /// Processes that take turns at one pair of records, once a second.
+    /// Simulates bridge processes that each read and write the shared status records once a second.
     private struct Site {
         var primary: ConnectorStatus?
         var secondary: ConnectorStatus?
@@ -48,7 +48,7 @@ private func status(of instance: String) -> ConnectorStatus {
         }
     }
 
-    @Test(arguments: 1...16) func `a standby yields, then takes over without an alarm`(phase: Int) {
+    @Test(arguments: 1...16) func `a standby's takeover is not seen as a duplicate`(phase: Int) {
         var site = Site()
         site.run(["a": .active], seconds: phase)
         site.run(["b": .standby, "a": .active], seconds: 100)
@@ -68,7 +68,7 @@ private func status(of instance: String) -> ConnectorStatus {
         #expect(site.primary?.instance == "a" && site.primary?.duplicate == nil)
     }
 
-    @Test func `a crash loop raises no alarm`() {
+    @Test func `a process in a crash loop is not reported as a duplicate`() {
         var site = Site()
         for life in 0..<10 {
             site.run(["\(life)": life % 3 == 0 ? .disconnected : .active], seconds: 2)
@@ -76,7 +76,7 @@ private func status(of instance: String) -> ConnectorStatus {
         }
     }
 
-    @Test func `a second process that cannot connect yields, and its record ends with it`() {
+    @Test func `a disconnected second process uses the secondary record until it dies`() {
         var site = Site()
         site.run(["a": .active, "b": .disconnected], seconds: 100)
         #expect(site.primaryWriters.filter { $0 == "b" } == ["b"])
@@ -119,7 +119,7 @@ private func status(of instance: String) -> ConnectorStatus {
         #expect(taken == [blocking == "seen", false])
     }
 
-    @Test func `an acknowledgement does not cover a later gap`() {
+    @Test func `acknowledging one data loss does not hide a later one`() {
         var condition = ConnectorCondition(status(of: "a"))
         condition.storedGap = ConnectorGap(id: "later", message: "lost", nowMs: 0, after: nil)
         let request = ConnectorRequest(id: "1", action: .acknowledge, target: "seen")
