@@ -49,30 +49,33 @@ public final class MeshNode: Sendable {
         parts = try NodeParts(configuration, backend: backend, key: key, logger: logger)
         let (store, engine) = (parts.store, parts.engine)
         (fleet, partitions, activity) = (parts.fleet, parts.partitions, parts.activity)
-        records = RecordService(store: store, writes: parts.runtime.writes)
+        records = RecordService(writer: store.writer, writes: parts.runtime.writes)
         let fileWriter = FileWriter(
-            store: store, records: records.writer, uploads: parts.uploads,
+            writer: store.writer, records: records.writer, uploads: parts.uploads,
             directory: configuration.dataDirectory)
-        files = FileService(writer: fileWriter, reader: records.reader, store: store)
-        changes = ChangeService(store: store, hub: parts.changeHub)
-        queries = QueryService(store: store, queryEngine: parts.queryEngine)
-        namespaces = Namespaces(store: store, partitions: partitions)
+        files = FileService(writer: fileWriter, reader: records.reader, store: store.reader)
+        changes = ChangeService(store: store.reader, hub: parts.changeHub)
+        queries = QueryService(writer: store.writer, queryEngine: parts.queryEngine)
+        namespaces = Namespaces(writer: store.writer, partitions: partitions)
         trust = TrustService(
-            tokens: TokenRegistry(store: store, clock: parts.clock),
-            pairings: PairingService(store: store, clock: parts.clock),
-            enrolments: EnrolmentDesk(store: store, engine: engine, logger: parts.logger),
-            revocations: RevocationRegistry(store: store),
-            fleetChanges: FleetRegistry(store: store, surveyor: parts.surveyor),
-            root: TrustRoot(identity: store.identity, updater: parts.identity))
+            tokens: TokenRegistry(writer: store.writer, clock: parts.clock),
+            pairings: PairingService(writer: store.writer, clock: parts.clock),
+            enrolments: EnrolmentDesk(store: store.reader, engine: engine, logger: parts.logger),
+            revocations: RevocationRegistry(writer: store.writer),
+            fleetChanges: FleetRegistry(writer: store.writer, surveyor: parts.surveyor),
+            root: TrustRoot(identity: store.reader.identity, updater: parts.identity))
         backups = BackupService(
-            storage: parts.storage, configuration: configuration, logger: parts.logger)
+            storage: parts.storage, store: store.reader, configuration: configuration,
+            logger: parts.logger)
         content = ContentService(lane: parts.content)
-        siteDirectory = SiteDirectory(store: store, engine: engine)
-        erasures = ErasureService(store: store, surveyor: parts.surveyor, partitions: partitions)
-        knownSites = KnownSites(store: store, partitions: partitions)
-        disk = DiskAccess(store: store, monitor: parts.disk)
+        siteDirectory = SiteDirectory(writer: store.writer, engine: engine)
+        erasures = ErasureService(
+            writer: store.writer, surveyor: parts.surveyor, partitions: partitions)
+        knownSites = KnownSites(store: store.reader, partitions: partitions)
+        disk = DiskAccess(store: store.reader, monitor: parts.disk)
         let departure = Departure(
-            storage: parts.storage, directory: configuration.directory, engine: engine,
+            storage: parts.storage, writer: store.writer, directory: configuration.directory,
+            engine: engine,
             partitions: partitions, state: parts.departureState, lifecycle: parts.lifecycle)
         control = NodeControl(engine: engine, readiness: parts.readiness, departure: departure)
     }
@@ -85,7 +88,7 @@ public final class MeshNode: Sendable {
     }
 
     /// The key of this node's encrypted records, to pass on at a restart; nil without encryption.
-    public var key: UnlockedKey? { parts.store.seal.map { UnlockedKey($0.key) } }
+    public var key: UnlockedKey? { parts.store.reader.seal.map { UnlockedKey($0.key) } }
 
     /// Makes `run` return soon with `needsRestart` set, so that new settings can be applied.
     public func beginAnew() {
@@ -101,12 +104,14 @@ public final class MeshNode: Sendable {
     // MARK: For the HTTP API
 
     package var configuration: MeshConfiguration { parts.configuration }
-    package var tlsDirectory: TLSDirectory { TLSDirectory(surveyor: parts.surveyor) }
+    package var tlsDirectory: TLSDirectory {
+        TLSDirectory(surveyor: parts.surveyor, writer: parts.store.writer)
+    }
     package var clients: ClientMonitor { parts.clients }
-    package var meshName: String { parts.store.identity.root.name }
+    package var meshName: String { parts.store.reader.identity.root.name }
 
     /// This node's certificate, with its current groups.
-    package var certificate: Certificate { parts.store.fleet.certificate }
+    package var certificate: Certificate { parts.store.reader.fleet.certificate }
 
     package func count(_ event: NodeEvent) { parts.counters.count(event) }
 

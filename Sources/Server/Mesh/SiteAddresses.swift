@@ -11,9 +11,10 @@ internal import MeshTrust
 struct SiteAddresses {
     private static let serversMax: Int = 1000
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
 
-    init(store: Store) { self.store = store }
+    init(writer: StoreWriter) { self.writer = writer }
 
     private var statusScope: Scope {
         Scope(namespace: ContentSpecification.statusNamespace, audience: .site(store.site))
@@ -47,7 +48,7 @@ struct SiteAddresses {
         let write = Write(
             .put, try AppAddresses.key(of: node), contentType: AppAddresses.contentType,
             body: addresses.encoded)
-        _ = try await store.write(WriteRequest(scope: statusScope, writes: [write]))
+        _ = try await writer.write(WriteRequest(scope: statusScope, writes: [write]))
     }
 
     /// The server that has claimed an address that the site's servers share, if any.
@@ -59,11 +60,11 @@ struct SiteAddresses {
     func claim(_ address: String) async throws {
         let write = Write(
             .put, try AppAddresses.key(ofShared: address), contentType: AppAddresses.contentType)
-        _ = try await store.write(WriteRequest(scope: statusScope, writes: [write]))
+        _ = try await writer.write(WriteRequest(scope: statusScope, writes: [write]))
     }
 
     func release(_ address: String) async throws {
         let write = Write(.delete, try AppAddresses.key(ofShared: address))
-        _ = try await store.write(WriteRequest(scope: statusScope, writes: [write]))
+        _ = try await writer.write(WriteRequest(scope: statusScope, writes: [write]))
     }
 }

@@ -6,7 +6,8 @@ package import MeshTrust
 
 extension Input {
     /// Stores a certificate that an operator has approved, and returns what tells the engine of it.
-    package static func admitting(_ certificate: Certificate, to store: Store) throws -> Input {
+    package static func admitting(_ certificate: Certificate, to store: StoreReader) throws -> Input
+    {
         try store.certificates.add(certificate)
         return .known([KnownNode(certificate)])
     }

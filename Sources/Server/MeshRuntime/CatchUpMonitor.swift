@@ -20,7 +20,7 @@ final class CatchUpMonitor: Sendable {
     /// The marker's content if the database began empty. A restore leaves the marker empty.
     private static let beganEmpty: [UInt8] = Array("new\n".utf8)
 
-    private let store: Store
+    private let store: StoreReader
     private let marker: any CatchUpMarker
     private let hasConfiguredSeeds: Bool
     private let isPassPending: Atomic<Bool> = Atomic(false)
@@ -38,7 +38,7 @@ final class CatchUpMonitor: Sendable {
     private var isCentral: Bool { store.identity.certificate.ticket.isCentral }
 
     /// Decides whether the database has to catch up. This blocks on the disk.
-    init(store: Store, marker: any CatchUpMarker, hasConfiguredSeeds: Bool) {
+    init(store: StoreReader, marker: any CatchUpMarker, hasConfiguredSeeds: Bool) {
         self.store = store
         self.marker = marker
         self.hasConfiguredSeeds = hasConfiguredSeeds
@@ -126,7 +126,7 @@ final class CatchUpMonitor: Sendable {
         guard isCentral else { return false }
         let own = store.identity.certificate.node
         let isShared = try store.certificates.latest().contains {
-            $0.node != own && $0.allows(.read, scope) && !store.revocations.isRevoked($0)
+            $0.node != own && $0.allows(.read, scope) && !store.revoked.contains($0)
         }
         if isShared { return false }
         // A database without policies has not learnt of the other servers yet.

@@ -9,7 +9,8 @@ internal import MeshStore
 /// Steps the engine and performs its effects. One thread owns it, and it never waits for the disk.
 package struct EngineDriver {
     package private(set) var engine: Engine
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private let scheduler: any RuntimeScheduler
     private let requests: StoreRequestQueue
     private let writes: WriteCoordinator
@@ -19,15 +20,15 @@ package struct EngineDriver {
     private let incidents: IncidentPublisher
 
     init(
-        _ engine: Engine, store: Store, scheduler: any RuntimeScheduler,
+        _ engine: Engine, writer: StoreWriter, scheduler: any RuntimeScheduler,
         requests: StoreRequestQueue, writes: WriteCoordinator, rebalancer: RightsRebalancer,
         catchUp: CatchUpMonitor, shares: ShareMover
     ) {
-        incidents = IncidentPublisher(store: store)
+        incidents = IncidentPublisher(writer: writer)
         self.catchUp = catchUp
         self.shares = shares
         self.rebalancer = rebalancer
-        (self.engine, self.store, self.scheduler) = (engine, store, scheduler)
+        (self.engine, self.writer, self.scheduler) = (engine, writer, scheduler)
         (self.requests, self.writes) = (requests, writes)
     }
 
@@ -52,7 +53,7 @@ package struct EngineDriver {
     package mutating func stop() {
         store.attempt("save the state of the catch-up", catchUp.save)
         guard let request = engine.takeUnsaved(now: scheduler.now, isStopping: true) else { return }
-        _ = StoreRequestHandler(store: store).respond(to: request)
+        _ = StoreRequestHandler(writer: writer).respond(to: request)
     }
 
     private func perform(
@@ -75,12 +76,12 @@ package struct EngineDriver {
         case .ingest(let link, let ticket): requests.ingest(ticket, from: link)
         case .store(let request): requests.add(request)
         case .transfer(let link, let wish):
-            scheduler.runStoreWork(mayBlock: false) { [store, scheduler] in
-                store.transfer(wish) { scheduler.post(.transferred(link)) }
+            scheduler.runStoreWork(mayBlock: false) { [writer, scheduler] in
+                writer.transfer(wish) { scheduler.post(.transferred(link)) }
             }
         case .storeFence(let link, let number, let fence):
-            scheduler.runStoreWork(mayBlock: false) { [store, scheduler] in
-                store.retries.fence(fence) {
+            scheduler.runStoreWork(mayBlock: false) { [writer, scheduler] in
+                writer.retries.fence(fence) {
                     scheduler.post(.fenceDecided(link, number, isStored: $0))
                 }
             }
@@ -97,7 +98,7 @@ package struct EngineDriver {
         case .readyToStop: shares.resumeStop()
         case .correctClock(let offset):
             host.report(.clockCorrected(by: offset))
-            store.correctClock(by: offset.nanoseconds / 1_000_000)
+            writer.correctClock(by: offset.nanoseconds / 1_000_000)
         case .setWriteTimer(let delay):
             _ = scheduler.post(.writeTimerFired, after: delay, repeating: nil)
         case .acknowledged(let number, let reached): writes.acknowledged(number, reached)

@@ -45,13 +45,14 @@ package struct ErasureJob: Sendable {
     /// The host sets this while its files may hold what an earlier lease holder has erased.
     package var holdsReceipts: Bool = false
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     /// The goal that lacks only its receipts, and the number of runs that had to withhold them.
     private var withheld: (goal: Goal, runs: Int)?
     private var running: (goal: Goal, phase: Phase)?
     private var reached: Goal?
 
-    package init(store: Store) { self.store = store }
+    package init(writer: StoreWriter) { self.writer = writer }
 
     /// Starts a run if one is due. It does not read the database.
     ///
@@ -71,7 +72,7 @@ package struct ErasureJob: Sendable {
     /// - Parameter pause: is called between pages of a scan, and may throw to end the run.
     package mutating func nextStep(pause: @escaping () throws -> Void) throws -> Step? {
         guard let (goal, phase) = running else { return nil }
-        let eraser = Eraser(store)
+        let eraser = Eraser(writer)
         switch phase {
         case .removeRows:
             let batch: Batch = try eraser.pending()
@@ -91,7 +92,7 @@ package struct ErasureJob: Sendable {
             running = (goal, .forgetKeys(batch, feedEnd: feedEnd))
             return .updateIndex
         case .forgetKeys(let batch, let feedEnd):
-            try store.purging.exclusively { try store.purges.forgetNotices(through: feedEnd) }
+            try store.purging.exclusively { try writer.purges.forgetNotices(through: feedEnd) }
             running = (goal, .confirm(batch))
             return .scrubFiles(batch)
         case .confirm(let batch):
@@ -111,7 +112,7 @@ package struct ErasureJob: Sendable {
         let mayPublish: Bool = try !holdsReceipts && (store.leased?.haveStandbysErased() ?? true)
         if mayPublish {
             for (scope, receipt) in try dueReceipts(goal.outcome) {
-                try receipts.publish(receipt, for: scope)
+                try receipts.publish(receipt, for: scope, using: writer)
             }
         } else if try withheld != nil || !dueReceipts(goal.outcome).isEmpty {
             let runs: Int = (withheld?.runs ?? 0) + 1
@@ -133,14 +134,14 @@ package struct ErasureJob: Sendable {
     private func withdrawReceipt(for scope: Scope, ifItConfirms erasures: ErasureSet) throws {
         let confirmed = try receipts.receipt(for: scope)?.confirmed(among: erasures.ids)
         guard confirmed?.count == erasures.ids.count else { return }
-        try receipts.publish(ErasureReceipt(.scrubbed, for: []), for: scope)
+        try receipts.publish(ErasureReceipt(.scrubbed, for: []), for: scope, using: writer)
     }
 
     private func dueReceipts(_ outcome: ErasureReceipt.Outcome) throws -> [(Scope, ErasureReceipt)]
     {
         // In this order, an erasure that arrives in between makes its scope pending.
         let all: [Scope: ErasureSet] = store.purging.erasures
-        let pending = Set(try Eraser(store).pending().map(\.scope))
+        let pending = Set(try Eraser(writer).pending().map(\.scope))
         var due: [(Scope, ErasureReceipt)] = []
         for (scope, erasures) in all.sorted(by: { $0.key < $1.key })
         where !pending.contains(scope) {

@@ -14,9 +14,9 @@ package struct ErasureReceipts {
     /// The scope that holds the receipts.
     package let home: Scope
     private let author: NodeID
-    private let store: Store
+    private let store: StoreReader
 
-    package init(of server: Certificate, in store: Store) {
+    package init(of server: Certificate, in store: StoreReader) {
         (author, self.store) = (server.node, store)
         home = Scope(
             namespace: ContentSpecification.statusNamespace, audience: .site(server.ticket.site))
@@ -31,14 +31,14 @@ package struct ErasureReceipts {
     }
 
     /// Writes this server's own receipt, unless it is unchanged.
-    func publish(_ receipt: ErasureReceipt, for scope: Scope) throws {
+    func publish(_ receipt: ErasureReceipt, for scope: Scope, using writer: StoreWriter) throws {
         guard try self.receipt(for: scope) != receipt else { return }
         let write = Write(
             .put, try ErasureReceipt.key(of: author, for: scope),
             contentType: ErasureReceipt.contentType, body: receipt.encoded)
         let done = DispatchSemaphore(value: 0)
         let failure = Mutex<StoreError?>(nil)
-        store.write(WriteRequest(scope: home, writes: [write])) { result in
+        writer.write(WriteRequest(scope: home, writes: [write])) { result in
             if case .failure(let error) = result { failure.withLock { $0 = error } }
             done.signal()
         }

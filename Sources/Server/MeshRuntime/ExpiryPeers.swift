@@ -10,7 +10,8 @@ internal import MeshTrust
 extension ExpiryDuty {
     /// Derives a server's duty from what its engine knows about the other servers.
     package init(
-        of store: Store, members: [NodeID: Member], exchanges: [NodeID: Exchange], uptime: Duration,
+        of store: StoreReader, members: [NodeID: Member], exchanges: [NodeID: Exchange],
+        uptime: Duration,
         now: Instant
     ) {
         let own: NodeID = store.identity.certificate.node

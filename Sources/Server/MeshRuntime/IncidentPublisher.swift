@@ -24,13 +24,14 @@ final class IncidentPublisher: Sendable {
     private static let settlingTime: Duration = .seconds(15)
     private static let operation: String = "record an incident"
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private let log: IncidentLog
     private let state: Mutex<State> = Mutex(State())
 
-    init(store: Store) {
-        self.store = store
-        log = IncidentLog(store)
+    init(writer: StoreWriter) {
+        self.writer = writer
+        log = IncidentLog(writer.reader)
     }
 
     func noteDuplicateBeacon() { state.withLock { $0.duplicateBeacons += 1 } }
@@ -102,7 +103,7 @@ final class IncidentPublisher: Sendable {
             let request = try log.request(
                 changing: found, at: log.holds(home) ? home : store.site, report.updating)
         else { return forget(found) }
-        store.write(request) { [self] result in
+        writer.write(request) { [self] result in
             switch result {
             case .success: forget(found)
             // The next pass merges with the version that came first.

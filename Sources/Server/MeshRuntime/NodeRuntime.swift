@@ -45,13 +45,13 @@ package final class NodeRuntime: Sendable {
         hasConfiguredSeeds: Bool = false
     ) {
         catchUp = CatchUpMonitor(
-            store: store, marker: marker, hasConfiguredSeeds: hasConfiguredSeeds)
+            store: store.reader, marker: marker, hasConfiguredSeeds: hasConfiguredSeeds)
         (self.store, self.scheduler) = (store, scheduler)
-        writes = WriteCoordinator(store: store, scheduler: scheduler)
-        requests = StoreRequestQueue(store: store, scheduler: scheduler)
-        republisher = Republisher(store: store)
-        rebalancer = RightsRebalancer(store: store)
-        shares = ShareMover(store: store, scheduler: scheduler)
+        writes = WriteCoordinator(writer: store.writer, scheduler: scheduler)
+        requests = StoreRequestQueue(writer: store.writer, scheduler: scheduler)
+        republisher = Republisher(writer: store.writer)
+        rebalancer = RightsRebalancer(writer: store.writer)
+        shares = ShareMover(writer: store.writer, scheduler: scheduler)
     }
 
     /// Connects the store to the engine, and posts what earlier processes have stored.
@@ -60,8 +60,8 @@ package final class NodeRuntime: Sendable {
     ///
     /// - Parameter host: the host's own observers, which run after the engine has been told.
     /// - Throws: if the revocations cannot be loaded. The node must not run without them.
-    package func start(observers host: Store.Observers) throws(StartupError) {
-        var observers: Store.Observers = host
+    package func start(observers host: StoreObservers) throws(StartupError) {
+        var observers: StoreObservers = host
         observers.answering = { [scheduler] in scheduler.batchingPosts($0) }
         observers.committed = { [scheduler] commits in
             scheduler.post(.committed(commits))
@@ -82,11 +82,14 @@ package final class NodeRuntime: Sendable {
             host.damaged()
         }
         store.observe(observers)
-        for input in try Startup(store: store).run() { scheduler.post(input) }
+        for input in try Startup(writer: store.writer).run() { scheduler.post(input) }
         catchUp.reportLastFailure()
-        if store.rights.directory.isFirstStart { scheduler.post(.rightsChanged(.firstStart)) }
-        store.attempt("read the unpublished incidents", IncidentLog(store).loadFindings)
-        if let scopes = store.rights.directory.confirmedScopes {
+        if store.reader.rights.directory.isFirstStart {
+            scheduler.post(.rightsChanged(.firstStart))
+        }
+        store.reader.attempt(
+            "read the unpublished incidents", IncidentLog(store.reader).loadFindings)
+        if let scopes = store.reader.rights.directory.confirmedScopes {
             scheduler.post(.rightsChanged(.unconfirmed))
             scheduler.post(.rightsChanged(.confirmed(scopes)))
         }
@@ -96,20 +99,20 @@ package final class NodeRuntime: Sendable {
     ///
     /// - Parameter random: the source of the seeds for the protocols' random choices.
     package func makeDriver(_ settings: Settings, random: () -> UInt64) -> EngineDriver {
-        let (identity, now) = (store.identity, scheduler.now)
+        let (identity, now) = (store.reader.identity, scheduler.now)
         let ticket: Ticket = identity.certificate.ticket
         let membership = Membership(
             Membership.Identity(
                 key: identity.nodeKey, mesh: identity.root.meshID, site: ticket.site,
                 isCentral: ticket.isCentral),
-            incarnation: store.incarnation, port: settings.port,
+            incarnation: store.reader.incarnation, port: settings.port,
             priority: settings.gatewayPriority, seed: random(), now: now)
         let engine = Engine(
             own: identity.certificate, membership: membership, seeds: settings.seeds,
             configuredSeeds: settings.configuredSeeds, secrets: identity.secrets.changes,
             tuning: settings.tuning, seed: random(), now: now)
         return EngineDriver(
-            engine, store: store, scheduler: scheduler, requests: requests, writes: writes,
+            engine, writer: store.writer, scheduler: scheduler, requests: requests, writes: writes,
             rebalancer: rebalancer, catchUp: catchUp, shares: shares)
     }
 
@@ -133,7 +136,8 @@ package final class NodeRuntime: Sendable {
     /// Ends the engine's back-off, which could otherwise last for minutes after the fault.
     private func syncIfDiskRecovered() {
         let isFailing: Bool =
-            store.statistics.isDiskFull.load(ordering: .relaxed) || store.suspension != nil
+            store.reader.statistics.isDiskFull.load(ordering: .relaxed)
+            || store.reader.suspension != nil
         if wasDiskFailing.exchange(isFailing, ordering: .relaxed), !isFailing {
             scheduler.post(.syncNow)
         }

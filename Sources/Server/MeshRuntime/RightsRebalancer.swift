@@ -30,10 +30,11 @@ final class RightsRebalancer: Sendable {
     private static let retryDelay: Duration = .seconds(30)
     private static let pageSize: Int = 256
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private let state = Mutex(State())
 
-    init(store: Store) { self.store = store }
+    init(writer: StoreWriter) { self.writer = writer }
 
     func note(_ update: RightsDirectory.Update, now: Instant) {
         let own: Certificate = store.identity.certificate
@@ -120,7 +121,7 @@ final class RightsRebalancer: Sendable {
         }
         let last: RecordKey? = page.count < Self.pageSize ? nil : page.last?.key
         if uneven.isEmpty { return advance(to: last, now: now) }
-        store.rights.rebalance(uneven.map { KeyName(scope: scan.scope, key: $0.key) }) { [self] in
+        writer.rebalanceRights(uneven.map { KeyName(scope: scan.scope, key: $0.key) }) { [self] in
             switch $0 {
             case .success: advance(to: last, now: now)
             case .failure(let error): fail(error, now: now)

@@ -13,14 +13,15 @@ final class ShareMover: Sendable {
     private static let examinedMax: Int = 500
     private static let operation: String = "hand over counter rights"
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private let scheduler: any RuntimeScheduler
     /// The owners of the shares that are being moved.
     private let busy: Mutex<Set<NodeID>> = Mutex([])
     private let waiter: Mutex<(@Sendable () -> Void)?> = Mutex(nil)
 
-    init(store: Store, scheduler: any RuntimeScheduler) {
-        self.store = store
+    init(writer: StoreWriter, scheduler: any RuntimeScheduler) {
+        self.writer = writer
         self.scheduler = scheduler
     }
 
@@ -56,7 +57,7 @@ final class ShareMover: Sendable {
             if move.next.isAccepted { return try write(move) }
             store.rights.apply(.surrendered(move.previous))
             // A sale that still used the share has committed once this empty job has.
-            store.rights.rebalance([]) { [self] result in
+            writer.rebalanceRights([]) { [self] result in
                 step(move) { [self] in
                     try result.get()
                     try write(move)
@@ -88,7 +89,7 @@ final class ShareMover: Sendable {
         guard next != move.previous, move.isAllowed(at: progress, members: members) else {
             return finish(move)
         }
-        store.write(try store.rights.request(recording: next)) { [self] result in
+        writer.write(try store.rights.request(recording: next)) { [self] result in
             store.report(result, of: Self.operation)
             finish(move)
         }

@@ -18,17 +18,18 @@ package struct StartupError: Error, CustomStringConvertible {
 /// A server that lacks its revocations would trust stolen keys, so a failure to load them is fatal.
 /// Peers send everything else again, so those failures are reported, and the server starts.
 struct Startup {
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
 
     func run() throws(StartupError) -> [Input] {
         store.permanent.recover()
         var inputs: [Input] = []
         do {
             // The root document may have retired keys since the last start.
-            try store.revocations.applyRootDocument()
-            inputs.append(.revoked(try store.revocations.all()))
+            try writer.revocations.applyRootDocument()
+            inputs.append(.revoked(try store.allRevocations()))
         } catch { throw StartupError(cause: StoreError(error)) }
-        store.attempt("republish revocations") { try store.revocations.republishMissing() }
+        store.attempt("republish revocations") { try writer.revocations.republishMissing() }
         if let nodes = store.attempt("load the known servers", { try KnownNode.all(in: store) }) {
             inputs.append(.known(nodes))
         }
@@ -86,7 +87,7 @@ struct Startup {
 extension KnownNode {
     /// Every server whose certificate is stored. Of two that used one ticket, the one that was
     /// seen first comes first, because the engine links with that one.
-    package static func all(in store: Store) throws -> [KnownNode] {
+    package static func all(in store: StoreReader) throws -> [KnownNode] {
         let addresses = store.attempt("load the peers' addresses", store.peers.addresses) ?? [:]
         let farewells = store.attempt("load the peers' departures", store.peers.departures) ?? [:]
         let reports = store.attempt("load the peers' reports", store.peers.reports) ?? [:]

@@ -13,9 +13,10 @@ internal import Synchronization
 /// A failure is reported to the store's observers. The engine gets a response that claims nothing,
 /// and a later anti-entropy round or link repeats the request.
 package struct StoreRequestHandler {
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
 
-    package init(store: Store) { self.store = store }
+    package init(writer: StoreWriter) { self.writer = writer }
 
     /// - Returns: the response for the engine, if it expects one.
     package func respond(to request: StoreRequest) -> Input? {
@@ -56,8 +57,8 @@ package struct StoreRequestHandler {
             store.attempt("save a peer's departure") {
                 try store.peers.recordDeparture(of: node, message: message)
             }
-        case .endRightsRelease(let node): store.rights.restore(node)
-        case .rewriteUnproven(let sites): store.rewriteUnproven(exceptOf: sites)
+        case .endRightsRelease(let node): writer.restoreRights(of: node)
+        case .rewriteUnproven(let sites): writer.rewriteUnproven(exceptOf: sites)
         case .saveReports(let reports, let delivered):
             store.attempt("save the peers' reports") {
                 if !reports.isEmpty { try store.peers.save(reports: reports) }
@@ -103,7 +104,7 @@ package struct StoreRequestHandler {
         guard let revocation = try? Revocation(decoding: bytes, root: store.identity.root) else {
             return false
         }
-        store.revocations.add(revocation) { [store] result in
+        writer.revocations.add(revocation) { [store] result in
             // A server that is leaving writes nothing, but still receives the sender's record.
             if case .failure(.leaving) = result { return }
             store.report(result, of: "save a revocation")

@@ -82,12 +82,13 @@ final class StoreRequestQueue: Sendable {
     /// While the store is suspended, further requests are dropped. Their links then time out.
     private static let suspendedBacklogLimit: Int = 4096
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private let scheduler: any RuntimeScheduler
     private let state = Mutex(State())
 
-    init(store: Store, scheduler: any RuntimeScheduler) {
-        (self.store, self.scheduler) = (store, scheduler)
+    init(writer: StoreWriter, scheduler: any RuntimeScheduler) {
+        (self.writer, self.scheduler) = (writer, scheduler)
     }
 
     func ingest(_ ticket: IngestTicket, from link: LinkID) {
@@ -135,7 +136,7 @@ final class StoreRequestQueue: Sendable {
         while let step = state.withLock({ $0.takeStep() }) {
             switch step {
             case .request(let request):
-                let response: Input? = StoreRequestHandler(store: store).respond(to: request)
+                let response: Input? = StoreRequestHandler(writer: writer).respond(to: request)
                 if let response { scheduler.post(response) }
             case .ingest(let ingests):
                 let current: [Ingest] = verified(ingests)
@@ -161,7 +162,7 @@ final class StoreRequestQueue: Sendable {
     }
 
     private func submit(_ ingests: [Ingest]) {
-        store.ingest(ingests.map(\.ticket.received)) { [self] result in
+        writer.ingest(ingests.map(\.ticket.received)) { [self] result in
             let outcomes: [IngestOutcome] =
                 store.attempt("store a peer's commits", result.get)
                 ?? ingests.map { _ in .unavailable }

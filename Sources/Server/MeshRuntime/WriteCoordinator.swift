@@ -19,7 +19,8 @@ package final class WriteCoordinator: Sendable {
     /// A fence needs a disk write at each neighbour, however little of the client's wait is left.
     private static let fenceTimeoutMin: Duration = .milliseconds(500)
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private let scheduler: any RuntimeScheduler
     private let acknowledgements = Mutex(PendingReplies<Acknowledgements.Reached>())
     private let rightsSearches = Mutex(PendingReplies<Bool>())
@@ -27,14 +28,14 @@ package final class WriteCoordinator: Sendable {
     /// For each idempotency key, the number of attempts that will go to the store again.
     private let waitingAttempts = Mutex<[String: Int]>([:])
 
-    init(store: Store, scheduler: any RuntimeScheduler) {
-        (self.store, self.scheduler) = (store, scheduler)
+    init(writer: StoreWriter, scheduler: any RuntimeScheduler) {
+        (self.writer, self.scheduler) = (writer, scheduler)
     }
 
     /// Stores a write. If a bounded counter lacks rights, it asks the neighbours for them first.
     package func write(_ request: WriteRequest, within wait: Duration, reply: @escaping Reply) {
         let deadline: Instant = scheduler.now.advanced(by: wait)
-        store.write(request) { [self] result in
+        writer.write(request) { [self] result in
             conclude(request, result, deadline: deadline, maySeek: true, reply: reply)
         }
     }
@@ -91,7 +92,7 @@ package final class WriteCoordinator: Sendable {
         countWaiting(request, by: 1)
         seekRights(shortage, deadline: deadline) { [self] hasRights in
             scheduler.runStoreWork(mayBlock: false) {
-                self.store.write(request) { result in
+                self.writer.write(request) { result in
                     self.countWaiting(request, by: -1)
                     self.conclude(
                         request, result, deadline: deadline, maySeek: hasRights, reply: reply)
@@ -133,9 +134,9 @@ package final class WriteCoordinator: Sendable {
     private func fenceSite(
         _ fence: RequestFence, within wait: Duration, reply: @escaping @Sendable (Bool) -> Void
     ) {
-        let finish: @Sendable (Bool) -> Void = { [store, scheduler] isComplete in
+        let finish: @Sendable (Bool) -> Void = { [writer, scheduler] isComplete in
             guard isComplete else { return reply(false) }
-            scheduler.runStoreWork(mayBlock: false) { store.retries.fence(fence, done: reply) }
+            scheduler.runStoreWork(mayBlock: false) { writer.retries.fence(fence, done: reply) }
         }
         let deadline: Instant = scheduler.now.advanced(by: wait)
         let timer = scheduler.post(.writeTimerFired, after: wait, repeating: nil)

@@ -10,7 +10,7 @@ package import MeshStore
 /// result includes every write that this server has acknowledged. The index yields only keys; the
 /// values come from the store, which verifies them.
 package final class FieldIndex: Sendable {
-    let store: Store
+    let store: StoreReader
     package let follower: IndexFollower
     package let turns = InsightTurns()
     /// All scans share this thread, so that they occupy one core and none of the store's readers.
@@ -18,7 +18,7 @@ package final class FieldIndex: Sendable {
     let scans = PausedScans()
 
     /// - Parameter path: nil keeps the index in memory.
-    package init(of store: Store, path: String?, observer: (any IndexObserver)? = nil) {
+    package init(of store: StoreReader, path: String?, observer: (any IndexObserver)? = nil) {
         self.store = store
         follower = IndexFollower(of: store, path: path, observer: observer) {
             store.purging.hasOutrun($0)

@@ -51,12 +51,13 @@ struct QueryRun {
     private let sql: QuerySQL
     private let warnings: [FieldWarning]
     private let db: Database
-    private let store: Store
+    private let store: StoreReader
     private var query: Query { sql.query }
     private var tables: IndexTables { sql.own.tables }
 
     init(
-        _ query: Query, _ tables: IndexTables, joined: IndexTables?, db: Database, store: Store
+        _ query: Query, _ tables: IndexTables, joined: IndexTables?, db: Database,
+        store: StoreReader
     ) throws {
         (self.db, self.store) = (db, store)
         let own = ConditionSQL(

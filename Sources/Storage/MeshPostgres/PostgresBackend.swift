@@ -108,7 +108,7 @@ package struct PostgresBackend: StorageBackend {
             store.identifyCopy(as: description)
         } catch {
             warn("Cannot identify the database, so receipt numbers start a new series: \(error)")
-            store.identifyCopy(as: "\(store.epoch)")
+            store.identifyCopy(as: "\(store.reader.epoch)")
         }
     }
 }
@@ -119,7 +119,7 @@ private final class PostgresStorage: NodeStorage {
         var awaitsRefill: Bool { false }
         var warnings: [String] { [] }
         func dismissIfRemoved() {}
-        func finishRefill(of store: Store) -> [String] { [] }
+        func finishRefill(of store: StoreReader) -> [String] { [] }
     }
 
     let store: Store
@@ -144,7 +144,7 @@ private final class PostgresStorage: NodeStorage {
     func identityChanged() {
         isIdentityUnsaved.withLock { isUnsaved in
             do {
-                try store.notes.keep(.identity, SharedIdentity.notes(of: directory))
+                try store.reader.notes.keep(.identity, SharedIdentity.notes(of: directory))
                 isUnsaved = false
             } catch { isUnsaved = true }
         }

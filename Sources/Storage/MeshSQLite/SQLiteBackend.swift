@@ -41,7 +41,7 @@ package struct SQLiteBackend: StorageBackend {
                 seal: request.seal, wallMilliseconds: request.wallMilliseconds,
                 machine: request.machine, suspension: request.writeRefusal)
             store.identifyCopy(as: copy)
-            CopyNote(store).identify(origin: origin.establish(), isFirstStart: isFirstStart)
+            CopyNote(store.reader).identify(origin: origin.establish(), isFirstStart: isFirstStart)
             return store
         }
     }

@@ -78,7 +78,7 @@ package struct Schema4Migration {
             path: staging.database, identity: identity, lock: nil,
             wallMilliseconds: { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) })
         defer { store.close() }
-        let report = try await StoreImport(source: source, store: store, keys: keys).run()
+        let report = try await StoreImport(source: source, writer: store.writer, keys: keys).run()
         try source.close()
         return report
     }

@@ -15,7 +15,8 @@ struct ScopeImport {
     let source: LegacyDatabase
     let translation: Translation
     let revocations: [LegacyRevocation]
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
 
     private var policyID: PolicyID {
         scope.isOfMesh ? .builtIn : policy.id(for: scope.namespace, in: store.identity.root.meshID)
@@ -73,7 +74,7 @@ struct ScopeImport {
         let records = try source.records(of: commit, in: scope).filter { record in
             mayWrite(record.dot)
                 && record.context.allSatisfy {
-                    mayWrite($0) || store.revocations.isRevoked($0.author.node)
+                    mayWrite($0) || store.revoked.contains($0.author.node)
                 }
         }
         return scope == NamespacePolicy.scope
@@ -97,7 +98,7 @@ struct ScopeImport {
 
     private func ingest(_ messages: [CommitsMessage]) async throws {
         if messages.isEmpty { return }
-        for (message, outcome) in zip(messages, try await store.ingest(messages))
+        for (message, outcome) in zip(messages, try await writer.ingest(messages))
         where outcome.frontier < message.through || outcome.isFork {
             let cause = outcome.refusal?.rawValue ?? "its log is inconsistent"
             throw StoreError.unusable("a converted record of \(message.log) was rejected: \(cause)")

@@ -13,7 +13,8 @@ struct StoreImport {
     private static let omitted = [ContentSpecification.statusNamespace, Revocation.namespace]
 
     let source: LegacyDatabase
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let keys: Schema4Migration.Keys
 
     func run() async throws -> Schema4Migration.Report {
@@ -40,7 +41,7 @@ struct StoreImport {
                 if Self.omitted.contains(scope.namespace) { continue }
                 copied = try await ScopeImport(
                     scope: scope, policy: policy, source: source, translation: translation,
-                    revocations: revocations, store: store
+                    revocations: revocations, writer: writer
                 ).run()
             }
             report.records += copied
@@ -64,7 +65,7 @@ struct StoreImport {
             let write = Write(
                 .put, try RecordKey(token.key), contentType: AppToken.contentType,
                 body: token.encoded)
-            _ = try await store.write(WriteRequest(scope: scope, writes: [write]))
+            _ = try await writer.write(WriteRequest(scope: scope, writes: [write]))
             report.tokens += 1
         }
     }
@@ -77,7 +78,7 @@ struct StoreImport {
         if valid.count < stored.count { report.invalid.append("a revocation is corrupt") }
         for revocation in valid.flatMap(translation.revocations) {
             let _: Bool = try await withCheckedThrowingContinuation { continuation in
-                store.revocations.add(revocation) { continuation.resume(with: $0) }
+                writer.revocations.add(revocation) { continuation.resume(with: $0) }
             }
         }
         report.revocations = valid.count

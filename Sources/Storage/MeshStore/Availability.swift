@@ -56,11 +56,3 @@ package enum Availability: Equatable, Sendable {
         }
     }
 }
-
-extension Store {
-    /// A store that owns its database files is always available.
-    package var availability: Availability { leased?.availability ?? .available }
-
-    /// Makes reads go to the database, so that none is answered without it.
-    package func dropCaches() { caches.invalidateAll() }
-}

@@ -35,8 +35,3 @@ package final class DiskCalls: Sendable {
         return call()
     }
 }
-
-extension Store {
-    /// Nil if the files belong to a database server.
-    package var diskCalls: DiskCalls? { pages?.diskCalls }
-}

@@ -3,12 +3,11 @@
 package import MeshCore
 internal import MeshReplication
 package import MeshRules
-internal import Synchronization
 
 /// For each namespace with a completed erasure, a value that changes with the next one.
 package typealias ErasureMarks = [String: [UInt8]]
 
-/// The records from which a query index is built. `Store` documents the members.
+/// The records from which a query index is built. `StoreReader` documents the members.
 package protocol IndexSource: Sendable {
     var epoch: [UInt8] { get }
     var lastPosition: FeedPosition { get }
@@ -39,11 +38,7 @@ package protocol IndexSource: Sendable {
     func report(operation: String, error: any Error)
 }
 
-extension Store: IndexSource {
-    package func lastChange(in namespace: String) -> FeedPosition {
-        feedEnd.withLock { $0.lastChange(in: namespace) }
-    }
-
+extension StoreReader: IndexSource {
     package func list(_ scope: Scope, after: RecordKey?, limit: Int) throws -> [KeyState] {
         try list(scope, prefix: [], after: after, limit: limit)
     }

@@ -4,19 +4,19 @@ internal import MeshCore
 internal import MeshReplication
 package import MeshRules
 
-/// Reads a list of keys in order, as `Store.get` would, with one snapshot for the uncached ones.
+/// Reads keys in order, as `StoreReader.get` would, with one snapshot for the uncached ones.
 package struct KeyBatch {
     /// A snapshot ends after this many bytes of values, because the caller may not want the rest.
     private static let bytesMax = 1 << 20
     /// Each key of a snapshot reserves a cache entry, and these must not fill the cache.
     private static let keysMax: Int = 2048
 
-    private let store: Store
+    private let store: StoreReader
     private var names: ArraySlice<KeyName>
     /// The states of the first of `names`.
     private var ready: ArraySlice<KeyState?> = []
 
-    package init(_ names: [KeyName], in store: Store) {
+    package init(_ names: [KeyName], in store: StoreReader) {
         (self.names, self.store) = (names[...], store)
     }
 

@@ -43,7 +43,7 @@ package struct KeyWalk: Sendable {
     }
 
     /// The next keys that have values. There may be none although the walk is not finished.
-    package mutating func read(_ scope: Scope, in store: Store, budget: inout Budget) throws
+    package mutating func read(_ scope: Scope, in store: StoreReader, budget: inout Budget) throws
         -> [KeyState]
     {
         let states: [KeyState]

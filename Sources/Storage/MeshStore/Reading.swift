@@ -4,7 +4,7 @@ package import MeshCore
 internal import MeshCrypto
 package import MeshReplication
 package import MeshRules
-internal import MeshTrust
+package import MeshTrust
 internal import Synchronization
 
 /// One change of the feed.
@@ -30,7 +30,7 @@ extension RecordSnapshot {
         return versions.isEmpty ? nil : KeyState(key.key, held: versions)
     }
 
-    /// Keys that hold values, in key order. See `Store.list`.
+    /// Keys that hold values, in key order. See `StoreReader.list`.
     func list(
         _ scope: Scope, prefix: [UInt8], after: RecordKey?, limit: Int,
         isLast: (KeyState) -> Bool
@@ -65,7 +65,7 @@ extension RecordSnapshot {
         return states
     }
 
-    /// A page of the feed. See `Store.changes`.
+    /// A page of the feed. See `StoreReader.changes`.
     func changes(
         after position: FeedPosition, limit: Int, showsState: (Scope) -> Bool
     ) throws -> (changes: [StoredChange], position: FeedPosition) {
@@ -135,12 +135,7 @@ package struct FeedNews: Sendable {
     package var touchesMesh: Bool { touched.touchesMesh }
 }
 
-/// Read access to a store, for the parts that need nothing else of it.
-protocol SnapshotSource: Sendable {
-    func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T
-}
-
-extension Store: SnapshotSource {
+extension StoreReader {
     /// Reads a consistent snapshot; what it finds rotten is taken out and fetched again.
     package func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
         try CacheOnly.willBlock()
@@ -180,6 +175,9 @@ extension Store: SnapshotSource {
         if state != nil || isIntact { caches.keys.fill(entry, with: state, for: key, in: scope) }
         return state
     }
+
+    /// Every revocation that is known here, in the order of their hashes.
+    package func allRevocations() throws -> [Revocation] { try read { try $0.revocations() } }
 
     /// A value computed from the records of a scope, cached until the scope changes.
     ///

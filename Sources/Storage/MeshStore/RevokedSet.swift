@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
-internal import MeshTrust
+package import MeshCore
+package import MeshTrust
 internal import Synchronization
 
 /// The revoked nodes and tickets, held in memory because every link checks them. It only grows.
-final class RevokedSet: Sendable {
+package final class RevokedSet: Sendable {
     private let state: Mutex<(nodes: Set<NodeID>, tickets: Set<[UInt8]>)>
 
     /// - Parameter retired: nodes whose every certificate is signed by a retired key.
@@ -16,9 +16,9 @@ final class RevokedSet: Sendable {
 
     var isEmpty: Bool { state.withLock { $0.nodes.isEmpty } }
 
-    func contains(_ node: NodeID) -> Bool { state.withLock { $0.nodes.contains(node) } }
+    package func contains(_ node: NodeID) -> Bool { state.withLock { $0.nodes.contains(node) } }
 
-    func contains(_ certificate: Certificate) -> Bool {
+    package func contains(_ certificate: Certificate) -> Bool {
         state.withLock {
             $0.nodes.contains(certificate.node) || $0.tickets.contains(certificate.ticket.serial)
         }

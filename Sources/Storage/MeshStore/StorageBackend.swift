@@ -62,10 +62,12 @@ package struct Corruption: Codable, Sendable {
 }
 
 /// A running node's store and the health of the database behind it.
-package protocol NodeStorage: Sendable {
-    /// The open store.
+package protocol NodeStorage: StorageMaintenance {
     var store: Store { get }
+}
 
+/// The health and upkeep of the database behind a store.
+package protocol StorageMaintenance: Sendable {
     /// The corruption found since the store was opened.
     var corruption: Corruption? { get }
 
@@ -125,7 +127,7 @@ package protocol RecoveryStatus: Sendable {
     func dismissIfRemoved()
 
     /// Records that peers have sent what they hold, and returns the newly confirmed losses.
-    func finishRefill(of store: Store) throws -> [String]
+    func finishRefill(of store: StoreReader) throws -> [String]
 }
 
 extension RecoveryStatus {

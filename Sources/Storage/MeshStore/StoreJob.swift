@@ -21,6 +21,15 @@ enum StoreJob {
     case purge(PurgeJob, @Sendable (Result<Void, StoreError>) -> Void)
     case rewriteUnproven(exceptOf: Set<String>)
 
+    /// Whether a leaving server refuses the job. Its successor would not learn of a transfer after
+    /// the handoff, and would use those rights too.
+    var isLocalWrite: Bool {
+        switch self {
+        case .write, .transfer, .rebalanceRights: true
+        default: false
+        }
+    }
+
     /// What the rules are asked.
     var rules: [RecordJob] {
         switch self {

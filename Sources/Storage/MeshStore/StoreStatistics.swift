@@ -33,19 +33,3 @@ package final class StoreStatistics: Sendable {
         totals.withLock { $0.add(counts) }
     }
 }
-
-extension Store {
-    var pages: (any PageMaintenance)? { records as? any PageMaintenance }
-
-    /// How many pages were met that are not what was written there.
-    package var rottenPageCount: Int { pages?.rottenPageCount ?? 0 }
-
-    /// How many transactions there were since the start.
-    package var writtenCount: Int { statistics.transactions.load(ordering: .relaxed) }
-
-    /// Forgets pages of the database that are remembered from a busy time; nobody waits for it.
-    package func forgetPages() { pages?.forgetPages() }
-
-    /// How often corrupt rows were found.
-    package var damageMet: Int { statistics.damageMet.load(ordering: .relaxed) }
-}

@@ -20,7 +20,7 @@ package struct StreamChunk: Sendable {
 
 /// Reads the commits that a peer has requested, one chunk at a time.
 package struct CommitStreams: Sendable {
-    let store: Store
+    let store: StoreReader
 
     /// Reads the next part of what a peer is to get, about `SyncTuning.commitsBytes` of it.
     ///

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Glibc
-internal import MeshRules
-internal import Synchronization
 
 /// The page that a hypervisor shares with its guest, as laid out in Linux's `vmclock-abi.h`.
 package final class VMClock: Sendable {
@@ -22,14 +20,6 @@ package final class VMClock: Sendable {
     }
 
     deinit { close(descriptor) }
-
-    /// Makes a store begin a writer generation whenever the hypervisor reports a restore.
-    package func attach(to store: Store) {
-        store.present.withLock {
-            $0.vmClock = self
-            _ = $0.pulse.observe(machineGeneration: generation)
-        }
-    }
 
     /// This changes whenever the machine is loaded from a snapshot. It is nil if the hypervisor
     /// does not count that.

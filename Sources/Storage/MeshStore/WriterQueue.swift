@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The jobs of a store's writer, from their admission until somebody takes them to answer them.
-struct WriterQueue {
-    enum Admission {
-        /// The writer was idle, and the caller must start it.
-        case start
-        case queued
-        case refused(StoreError)
-    }
+internal import Synchronization
 
+/// Holds the writer's jobs from their admission until they are answered.
+///
+/// The reader shares the queue, because a read that finds corruption queues its repair.
+final class WriterQueue: Sendable {
     enum Step {
         case perform([StoreJob])
         /// These jobs were waiting when the disk failed.
@@ -17,67 +14,104 @@ struct WriterQueue {
         case idle([@Sendable () -> Void])
     }
 
-    var isClosed: Bool = false
-    /// Whether applications' writes are refused. What peers send is still accepted.
-    var isLeaving: Bool = false
-    /// The error that stopped the writer for good.
-    private(set) var failure: StoreError?
-    /// The error with which every job is refused for now.
-    private(set) var suspension: StoreError?
+    private struct State {
+        var isClosed: Bool = false
+        /// Whether applications' writes are refused. What peers send is still accepted.
+        var isLeaving: Bool = false
+        /// The error that stopped the writer for good.
+        var failure: StoreError?
+        /// The error with which every job is refused for now.
+        var suspension: StoreError?
+        var waiting: [StoreJob] = []
+        /// The jobs of the current transaction, unless a suspension has answered them.
+        var running: [StoreJob] = []
+        var isBusy: Bool = false
+        var idleCallbacks: [@Sendable () -> Void] = []
+        var startWriter: @Sendable () -> Void = {}
 
-    private var waiting: [StoreJob] = []
-    /// The jobs of the current transaction, unless a suspension has answered them.
-    private var running: [StoreJob] = []
-    private var isBusy: Bool = false
-    private var idleCallbacks: [@Sendable () -> Void] = []
+        func refusal(isLocalWrite: Bool) -> StoreError? {
+            suspension ?? (isClosed ? .closed : isLocalWrite && isLeaving ? .leaving : nil)
+        }
+    }
 
-    /// Why an application's write would be refused now.
+    private let state: Mutex<State> = Mutex(State())
+    private let leased: (any LeasedStore)?
+    private let statistics: StoreStatistics
+
+    init(leased: (any LeasedStore)?, statistics: StoreStatistics) {
+        self.leased = leased
+        self.statistics = statistics
+    }
+
+    var failure: StoreError? { state.withLock { $0.failure } }
+    var suspension: StoreError? { state.withLock { $0.suspension } }
     var writeRefusal: StoreError? {
-        suspension ?? (isClosed ? .closed : isLeaving ? .leaving : nil)
+        state.withLock { $0.refusal(isLocalWrite: true) } ?? leased?.availability.error
     }
 
-    mutating func admit(_ job: StoreJob) -> Admission {
-        if let suspension { return .refused(suspension) }
-        if isClosed { return .refused(.closed) }
-        switch job {
-        // The successor would not learn of a transfer after the handoff, and use those rights too.
-        case .write, .transfer, .rebalanceRights: if isLeaving { return .refused(.leaving) }
-        default: break
-        }
-        guard waiting.count < StoreLimits.jobsWaiting else { return .refused(.busy) }
-        waiting.append(job)
-        defer { isBusy = true }
-        return isBusy ? .queued : .start
+    /// `start` runs when a job reaches an idle queue, and calls `next` until it returns `.idle`.
+    func onFirstJob(_ start: @escaping @Sendable () -> Void) {
+        state.withLock { $0.startWriter = start }
     }
 
-    mutating func next() -> Step {
-        if waiting.isEmpty {
-            isBusy = false
-            return .idle(exchange(&idleCallbacks, with: []))
+    func submit(_ job: StoreJob) {
+        if let error = leased?.availability.error { return job.fail(error) }
+        var start: (@Sendable () -> Void)?
+        let refusal: StoreError? = state.withLock { state in
+            if let error = state.refusal(isLocalWrite: job.isLocalWrite) { return error }
+            guard state.waiting.count < StoreLimits.jobsWaiting else { return .busy }
+            state.waiting.append(job)
+            if !state.isBusy { start = state.startWriter }
+            state.isBusy = true
+            return nil
         }
-        if failure != nil { return .fail(exchange(&waiting, with: [])) }
-        running = Array(waiting.prefix(StoreLimits.jobsPerTransaction))
-        waiting.removeFirst(running.count)
-        return .perform(running)
+        if let refusal {
+            statistics.refusedJobs.add(1, ordering: .relaxed)
+            job.fail(refusal)
+        }
+        start?()
+    }
+
+    func next() -> Step {
+        state.withLock { state in
+            if state.waiting.isEmpty {
+                state.isBusy = false
+                return .idle(exchange(&state.idleCallbacks, with: []))
+            }
+            if state.failure != nil { return .fail(exchange(&state.waiting, with: [])) }
+            state.running = Array(state.waiting.prefix(StoreLimits.jobsPerTransaction))
+            state.waiting.removeFirst(state.running.count)
+            return .perform(state.running)
+        }
     }
 
     /// The jobs to answer with the result of the current transaction.
-    mutating func takeRunning() -> [StoreJob] { exchange(&running, with: []) }
+    func takeRunning() -> [StoreJob] { state.withLock { exchange(&$0.running, with: []) } }
 
-    /// - Returns: the jobs to fail with `error`.
-    mutating func suspend(_ error: StoreError?) -> [StoreJob] {
-        suspension = error
-        return error == nil ? [] : takeRunning() + exchange(&waiting, with: [])
+    func suspend(with error: StoreError?) {
+        let abandoned: [StoreJob] = state.withLock { state in
+            state.suspension = error
+            if error == nil { return [] }
+            return exchange(&state.running, with: []) + exchange(&state.waiting, with: [])
+        }
+        if let error { for job in abandoned { job.fail(error) } }
     }
 
-    mutating func stop(after error: StoreError) {
-        isClosed = true
-        failure = failure ?? error
+    func setLeaving(_ isLeaving: Bool) { state.withLock { $0.isLeaving = isLeaving } }
+
+    /// Refuses new jobs. The waiting jobs still run, unless there is an error.
+    func close(after error: StoreError? = nil) {
+        state.withLock {
+            $0.isClosed = true
+            $0.failure = $0.failure ?? error
+        }
     }
 
     /// - Returns: false if the writer is idle already, in which case the callback is dropped.
-    mutating func notifyWhenIdle(_ callback: @escaping @Sendable () -> Void) -> Bool {
-        if isBusy { idleCallbacks.append(callback) }
-        return isBusy
+    func notifyWhenIdle(_ callback: @escaping @Sendable () -> Void) -> Bool {
+        state.withLock {
+            if $0.isBusy { $0.idleCallbacks.append(callback) }
+            return $0.isBusy
+        }
     }
 }

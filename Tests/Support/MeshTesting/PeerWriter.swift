@@ -81,25 +81,29 @@ extension Store {
     /// Encodes, decodes and ingests a message, as if it had arrived over a link.
     package func take(_ message: CommitsMessage) async throws -> IngestOutcome {
         let decoded = try CommitsMessage(decoding: message.encoded)
-        guard let outcome = try await ingest([decoded]).first else { throw StoreError.closed }
+        guard let outcome = try await writer.ingest([decoded]).first else {
+            throw StoreError.closed
+        }
         return outcome
     }
 
     /// The values of all live versions of a key, in the order in which a read returns them.
     package func values(_ scope: Scope, _ key: String) throws -> [String] {
-        (try get(RecordKey(key), in: scope)?.versions ?? []).filter { $0.record.kind == .put }
-            .map { String(decoding: $0.record.body, as: UTF8.self) }
+        (try reader.get(RecordKey(key), in: scope)?.versions ?? []).filter {
+            $0.record.kind == .put
+        }
+        .map { String(decoding: $0.record.body, as: UTF8.self) }
     }
 
     package func delete(_ scope: Scope, _ key: String) async throws {
-        _ = try await write(
+        _ = try await writer.write(
             WriteRequest(scope: scope, writes: [Write(.delete, try RecordKey(key))]))
     }
 
     /// Scrubs everything once.
     package func scrubAll() throws {
         var place = ScrubCursor.beginning
-        repeat { place = try scrubber.step(after: place).next } while place != .beginning
-        settle()
+        repeat { place = try reader.scrubber.step(after: place).next } while place != .beginning
+        writer.settle()
     }
 }

@@ -162,7 +162,7 @@ package final class TestMesh {
     package func centre(_ namespaces: [String: NamespacePolicy]) async throws -> Store {
         let store = try store(identity("centre", site: "hq", central: true))
         for (name, policy) in namespaces.sorted(by: { $0.key < $1.key }) {
-            _ = try await store.write(
+            _ = try await store.writer.write(
                 WriteRequest(
                     scope: NamespacePolicy.scope,
                     writes: [try define(name, policy)]))
@@ -186,14 +186,14 @@ extension Store {
     package func put(_ scope: Scope, _ key: String, _ text: String) async throws -> Receipt {
         let write = Write(
             .put, try RecordKey(key), contentType: "text/plain", body: Array(text.utf8))
-        let receipts = try await self.write(WriteRequest(scope: scope, writes: [write]))
+        let receipts = try await self.writer.write(WriteRequest(scope: scope, writes: [write]))
         guard let receipt = receipts.first else { throw StoreError.closed }
         return receipt
     }
 
     /// Reads one value as text; nil if there is none.
     package func text(_ scope: Scope, _ key: String) throws -> String? {
-        try get(RecordKey(key), in: scope)?.value.map {
+        try reader.get(RecordKey(key), in: scope)?.value.map {
             String(decoding: $0.record.body, as: UTF8.self)
         }
     }
@@ -201,10 +201,12 @@ extension Store {
     /// The messages that replicate a whole scope to an empty store.
     package func everything(of scope: Scope) throws -> [CommitsMessage] {
         var messages: [CommitsMessage] = []
-        for log in try consult({ try $0.logs(of: scope) }).sorted(by: { $0.author < $1.author }) {
+        for log in try reader.consult({ try $0.logs(of: scope) }).sorted(by: {
+            $0.author < $1.author
+        }) {
             var rest: StreamRequest? = .tail(scope, log.author, after: 0)
             while let request = rest {
-                let chunk = try streams.next(request)
+                let chunk = try reader.streams.next(request)
                 messages += chunk.messages
                 rest = chunk.rest
             }
@@ -213,7 +215,7 @@ extension Store {
     }
 
     package func root(of scope: Scope) throws -> Digest {
-        try consult { try $0.trie(of: scope).root }
+        try reader.consult { try $0.trie(of: scope).root }
     }
 
     /// Runs anti-entropy with another store until both agree.
@@ -222,9 +224,13 @@ extension Store {
     package func reconcile(
         with other: Store, roundsMax: Int = 8
     ) async throws -> (rounds: Int, bytes: Int)? {
-        for certificate in try certificates.all() { try other.certificates.add(certificate) }
-        for certificate in try other.certificates.all() { try certificates.add(certificate) }
-        let (own, peer) = (identity.certificate, other.identity.certificate)
+        for certificate in try reader.certificates.all() {
+            try other.reader.certificates.add(certificate)
+        }
+        for certificate in try other.reader.certificates.all() {
+            try reader.certificates.add(certificate)
+        }
+        let (own, peer) = (reader.identity.certificate, other.reader.identity.certificate)
         var bytes = 0
         for round in 1...roundsMax {
             try await send(other.backfills(from: self), to: other)
@@ -235,16 +241,16 @@ extension Store {
             }
             var asking = SyncSession(role: .initiator, salt: salt, mayShare: mayShare)
             var answering = SyncSession(role: .responder, salt: salt, mayShare: mayShare)
-            var turn = try consult { try asking.begin($0) }
+            var turn = try reader.consult { try asking.begin($0) }
             var streams: (mine: [StreamRequest], theirs: [StreamRequest]) = ([], [])
             while true {
                 bytes += turn.encoded.count
                 let question = try SyncTurn(decoding: turn.encoded)
-                let answer = try other.consult { try answering.answer(question, $0) }
+                let answer = try other.reader.consult { try answering.answer(question, $0) }
                 streams.theirs += answer.streams
                 bytes += answer.reply.encoded.count
                 let reply = try SyncTurn(decoding: answer.reply.encoded)
-                let outcome = try consult { try asking.answer(reply, $0) }
+                let outcome = try reader.consult { try asking.answer(reply, $0) }
                 streams.mine += outcome.streams
                 if outcome.isInStep { return (round, bytes) }
                 if outcome.reply.parts.isEmpty { break }
@@ -257,7 +263,7 @@ extension Store {
     }
 
     private func backfills(from peer: Store) -> [StreamRequest] {
-        retries.historyGaps.filter { $0.key.author.node == peer.author.node }
+        reader.historyGaps.filter { $0.key.author.node == peer.reader.author.node }
             .map {
                 .backfill(
                     $0.key.scope, $0.key.author, after: $0.value.lowerBound - 1,
@@ -272,20 +278,20 @@ extension Store {
         for request in requests {
             var rest: StreamRequest? = request
             while let next = rest {
-                let isNeighbour: Bool = identity.certificate.ticket.sharesClients(
-                    with: other.identity.certificate.ticket)
-                let chunk = try self.streams.next(isNeighbour ? next.forNeighbour : next)
+                let isNeighbour: Bool = reader.identity.certificate.ticket.sharesClients(
+                    with: other.reader.identity.certificate.ticket)
+                let chunk = try self.reader.streams.next(isNeighbour ? next.forNeighbour : next)
                 for message in chunk.messages {
                     let decoded = try CommitsMessage(decoding: message.encoded)
                     let received = ReceivedCommits(
                         decoded,
-                        from: decoded.author.node == author.node
+                        from: decoded.author.node == reader.author.node
                             ? .author : isNeighbour ? .neighbour : .otherSite)
                     let outcomes = try await withCheckedThrowingContinuation { continuation in
-                        other.ingest([received]) { continuation.resume(with: $0) }
+                        other.writer.ingest([received]) { continuation.resume(with: $0) }
                     }
                     evidence += outcomes.flatMap(\.evidence)
-                    _ = try await ingest(outcomes.flatMap(\.losingCommits))
+                    _ = try await writer.ingest(outcomes.flatMap(\.losingCommits))
                 }
                 rest = chunk.rest
             }

@@ -149,7 +149,7 @@ import Testing
 
         var session = try bench.beginRound(on: id)
         let summary = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
-        let parts: [SyncPart] = try full.answer(summary, in: &session).reply.parts
+        let parts: [SyncPart] = try full.reader.answer(summary, in: &session).reply.parts
         // An empty store lists a scope only to keep the peer from sending it whole.
         var listed: [Scope] = []
         for case .scopes(let entries) in parts { listed += entries.map(\.scope) }

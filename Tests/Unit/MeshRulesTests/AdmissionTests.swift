@@ -25,7 +25,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         store = try mesh.store(mesh.identity("s"))
         #expect(try await store.reconcile(with: centre) != nil)
         liar = PeerWriter(mesh.identity("liar"))
-        try store.certificates.add(liar.identity.certificate)
+        try store.reader.certificates.add(liar.identity.certificate)
     }
 
     @Test func `cannot harm a key with a context of invented dots`() async throws {
@@ -53,7 +53,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         async throws
     {
         try await store.put(prices, "k", "honest")
-        let far = Dot(author: store.author, sequence: Dot.sequenceMax)
+        let far = Dot(author: store.reader.author, sequence: Dot.sequenceMax)
         let lie = liar.message(prices, [try liar.record("k", "poison", seen: [far])])
         #expect(try await store.take(lie).waits != nil)
         try await store.put(prices, "k", "again")
@@ -64,7 +64,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         async throws
     {
         let writer = PeerWriter(mesh.identity("writer"))
-        try store.certificates.add(writer.identity.certificate)
+        try store.reader.certificates.add(writer.identity.certificate)
         let first = liar.commit(prices, [try liar.record("a")])
         let second = liar.commit(
             prices, [try liar.record("b", seen: [writer.dot(1)])], first: 2,
@@ -80,7 +80,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
 
     @Test func `causes no deadlock with two logs that depend on each other`() async throws {
         let writer = PeerWriter(mesh.identity("writer"))
-        try store.certificates.add(writer.identity.certificate)
+        try store.reader.certificates.add(writer.identity.certificate)
         // Superseded records are not sent, so neither log has a commit that could come first.
         let mine = liar.message(prices, [try liar.record("a", seen: [writer.dot(2)])])
         let theirs = writer.message(
@@ -96,7 +96,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let future = try liar.record("a", seen: [liar.dot(1)])
         #expect(try await store.take(liar.message(prices, [future])).refusal == .badContext)
         let other = PeerWriter(mesh.identity("other"))
-        try store.certificates.add(other.identity.certificate)
+        try store.reader.certificates.add(other.identity.certificate)
         let gone = try other.record("o", kind: .delete)
         #expect(try await store.take(other.message(orders, [gone])).refusal == .wrongMerge)
         let newer = Record(
@@ -115,7 +115,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let lie = liar.message(
             prices, [try liar.record("a")], inherits: [Inheritance(life: Life(9), through: 80)])
         #expect(try await store.take(lie).waits != nil)
-        #expect(try store.liveCount(in: prices) == 0)
+        #expect(try store.reader.liveCount(in: prices) == 0)
     }
 
     @Test func `cannot crash a server by jumping to the highest sequence numbers`() async throws {
@@ -145,8 +145,8 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             #expect(try await store.reconcile(with: centre) != nil)
             for number in 0..<150 {
                 let writer = PeerWriter(mesh.identity("w\(side)-\(number)"))
-                try store.certificates.add(writer.identity.certificate)
-                let seen = try store.get(RecordKey("k"), in: prices)?.versions ?? []
+                try store.reader.certificates.add(writer.identity.certificate)
+                let seen = try store.reader.get(RecordKey("k"), in: prices)?.versions ?? []
                 let dots = seen.flatMap { $0.record.context.dots + [$0.dot] }
                 let record = try writer.record("k", "\(side) \(number)", seen: dots)
                 #expect(try await store.take(writer.message(prices, [record])).stored == 1)
@@ -156,7 +156,8 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try one.values(prices, "k").count == 2)
         try await one.put(prices, "k", "settled")
         #expect(
-            try one.get(RecordKey("k"), in: prices)?.versions.first?.record.context.dots.count
+            try one.reader.get(RecordKey("k"), in: prices)?.versions.first?.record.context.dots
+                .count
                 == 300)
         try await one.delete(prices, "k")
         #expect(try await two.reconcile(with: one) != nil)
@@ -194,7 +195,8 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         _ name: String, _ policy: NamespacePolicy, at store: Store, created: UInt64 = 1
     ) async throws {
         let write = try mesh.define(name, policy, created: created)
-        _ = try await store.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
+        _ = try await store.writer.write(
+            WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
     }
 
     @Test func `replicates the records written under either, and lists both`() async throws {
@@ -216,8 +218,8 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         for store in [one, two] {
             #expect(try store.values(scope, "b") == ["new"])
             #expect(try store.values(scope, "a") == ["entry", "value"])
-            #expect(try store.policies.all(of: "orders").map(\.policy) == [log, register])
-            #expect(try store.policies.current(of: "orders") == log)
+            #expect(try store.reader.policies.all(of: "orders").map(\.policy) == [log, register])
+            #expect(try store.reader.policies.current(of: "orders") == log)
         }
         // New writes are made under the one that was signed last, everywhere.
         await #expect(throws: StoreError.exists(try RecordKey("b"))) {
@@ -231,7 +233,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     @Test func `refuses a policy that no operator signed, even from the centre`() async throws {
         let store = try mesh.store(mesh.identity("s"))
         let thief = PeerWriter(mesh.identity("centre", site: "hq", central: true))
-        try store.certificates.add(thief.identity.certificate)
+        try store.reader.certificates.add(thief.identity.certificate)
         func record(_ body: [UInt8], of namespace: String = "orders") throws -> Record {
             Record(
                 kind: .put, stamp: HybridTime(1), key: try NamespacePolicy.key(of: namespace),
@@ -250,10 +252,10 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             let outcome = try await store.take(thief.message(NamespacePolicy.scope, [one]))
             #expect(outcome.refusal == .badPolicy)
         }
-        #expect(try store.policies.all().isEmpty)
+        #expect(try store.reader.policies.all().isEmpty)
         let good = try record(signed(mesh.enrol))
         #expect(try await store.take(thief.message(NamespacePolicy.scope, [good])).stored == 1)
-        #expect(try store.policies.current(of: "orders") == .orders)
+        #expect(try store.reader.policies.current(of: "orders") == .orders)
     }
 
     @Test func `does not expose a site's records when its audience is widened`() async throws {
@@ -271,7 +273,9 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         try await centre.put(Scope("prices@all")!, "b", "for all")
         for store in [till, other] { #expect(try await store.reconcile(with: centre) != nil) }
         #expect(try other.values(Scope("prices@all")!, "b") == ["for all"])
-        #expect(try other.values(prices, "a").isEmpty && other.scopes().contains(prices) == false)
+        #expect(
+            try other.values(prices, "a").isEmpty && other.reader.scopes().contains(prices) == false
+        )
         #expect(try till.values(prices, "a") == ["for this site"])
         #expect(try till.values(Scope("prices@all")!, "a").isEmpty)
     }
@@ -279,10 +283,10 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     @Test func `defers a commit until its policy arrives`() async throws {
         let centre = try mesh.store(mesh.identity("centre", site: "hq", central: true))
         let store = try mesh.store(mesh.identity("s"))
-        try store.certificates.add(centre.identity.certificate)
+        try store.reader.certificates.add(centre.reader.identity.certificate)
         try await create("prices", .prices, at: centre)
         let writer = PeerWriter(mesh.identity("w"))
-        try store.certificates.add(writer.identity.certificate)
+        try store.reader.certificates.add(writer.identity.certificate)
         let message = writer.message(prices, [try writer.record("a")])
         guard case .policy(_, "prices")? = try await store.take(message).waits else {
             Issue.record("it does not wait for its policy")
@@ -304,10 +308,11 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let old = PeerWriter(mesh.identity("till"))
         let new = mesh.identity("till", site: "s2", key: old.identity.nodeKey)
         for certificate in [old.identity.certificate, new.certificate] {
-            try centre.certificates.add(certificate)
+            try centre.reader.certificates.add(certificate)
         }
-        #expect(try centre.certificates.all(of: new.certificate.node).count == 2)
-        #expect(try centre.certificates.latest(of: new.certificate.node)?.ticket.site == "s2")
+        #expect(try centre.reader.certificates.all(of: new.certificate.node).count == 2)
+        #expect(
+            try centre.reader.certificates.latest(of: new.certificate.node)?.ticket.site == "s2")
         #expect(
             try await centre.take(old.message(prices, [try old.record("a", "paid")])).stored == 1)
         let later = try mesh.store(mesh.identity("later", site: "hq", central: true))
@@ -317,7 +322,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let strict = try mesh.store(mesh.identity("strict"))
         #expect(try await strict.reconcile(with: centre) != nil)
         let other = PeerWriter(mesh.identity("moved", site: "s2"))
-        try strict.certificates.add(other.identity.certificate)
+        try strict.reader.certificates.add(other.identity.certificate)
         #expect(
             try await strict.take(other.message(prices, [try other.record("b")])).refusal
                 == .notGranted)

@@ -24,9 +24,9 @@ import Testing
         #expect(try site.one.shown(stock, "a") == #"{"value":800}"#)
         #expect(try site.other.shown(stock, "a") == #"{"value":800}"#)
         #expect(
-            try site.one.get(RecordKey("a"), in: stock)?.etag
-                == site.other.get(RecordKey("a"), in: stock)?.etag)
-        #expect(try site.one.get(RecordKey("a"), in: stock)?.versions.count == 1)
+            try site.one.reader.get(RecordKey("a"), in: stock)?.etag
+                == site.other.reader.get(RecordKey("a"), in: stock)?.etag)
+        #expect(try site.one.reader.get(RecordKey("a"), in: stock)?.versions.count == 1)
     }
 
     @Test func `counts a retry once, whether it reaches one server or both`() async throws {
@@ -71,16 +71,16 @@ import Testing
         var request = WriteRequest(
             scope: stock, writes: [Write(.increment(3), key, condition: .holdsNone)])
         request.idempotency = ("first", .zero)
-        _ = try await site.one.write(request)
+        _ = try await site.one.writer.write(request)
         try await site.meet()
         var restored = request
         restored.idempotency = ("first", .zero)
-        #expect(try await site.one.write(restored).first?.value == 3)
+        #expect(try await site.one.writer.write(restored).first?.value == 3)
         let other = request
         await #expect(throws: StoreError.self) {
             var second = other
             second.idempotency = ("second", .zero)
-            _ = try await site.one.write(second)
+            _ = try await site.one.writer.write(second)
         }
     }
 
@@ -106,12 +106,12 @@ import Testing
             Write.Effect.put(contentType: "", body: [1]), .delete, .patch(Array("{}".utf8)),
         ] {
             await #expect(throws: StoreError.self) {
-                _ = try await site.one.write(
+                _ = try await site.one.writer.write(
                     WriteRequest(scope: stock, writes: [Write(effect, key)]))
             }
         }
         await #expect(throws: StoreError.unnamed(key)) {
-            _ = try await site.one.write(
+            _ = try await site.one.writer.write(
                 WriteRequest(scope: stock, writes: [Write(.increment(1), key)]))
         }
         for amount in [0, most + 1, .min, .max] {
@@ -127,7 +127,7 @@ import Testing
         batch.first.writes[0].key = try RecordKey("b")
         batch.first.writes[1].key = try RecordKey("b")
         batch.idempotency = ("batch", .zero)
-        await #expect(throws: StoreError.self) { _ = try await site.one.write(batch) }
+        await #expect(throws: StoreError.self) { _ = try await site.one.writer.write(batch) }
         #expect(try site.one.shown(stock, "b") == nil)
         #expect(try await site.one.add("a", -most, "back")?.value == 0)
         try await site.meet()
@@ -141,17 +141,17 @@ import Testing
                 Write(.increment(Int64($0)), try RecordKey("k/\($0 % 3)"))
             })
         batch.idempotency = ("batch", .zero)
-        let receipts = try await site.one.write(batch)
+        let receipts = try await site.one.writer.write(batch)
         #expect(receipts.map(\.value).last == 5490)
-        #expect(try await site.one.write(batch) == receipts)
+        #expect(try await site.one.writer.write(batch) == receipts)
         try await site.meet()
         #expect(try site.other.shown(stock, "k/0") == #"{"value":5490}"#)
-        #expect(try await site.other.write(batch).compactMap(\.dot).count == 180)
+        #expect(try await site.other.writer.write(batch).compactMap(\.dot).count == 180)
         #expect(try site.other.shown(stock, "k/0") == #"{"value":5490}"#)
         batch.first.writes = try (0...64).map { _ in Write(.increment(1), try RecordKey("k/0")) }
         batch.idempotency = ("many", .zero)
         let many = batch
-        await #expect(throws: StoreError.self) { _ = try await site.one.write(many) }
+        await #expect(throws: StoreError.self) { _ = try await site.one.writer.write(many) }
     }
 
     @Test(.enabled(if: runsSlowTests))
@@ -161,7 +161,7 @@ import Testing
         // The server gets ten full cells, with increments from 640 earlier writer generations.
         for ten in 1...10 {
             let lives = (1...CounterTuning.livesMax).map { UInt64(ten * 1000 + $0) }
-            var writer = PeerWriter(site.one.identity, life: lives.last ?? 0)
+            var writer = PeerWriter(site.one.reader.identity, life: lives.last ?? 0)
             writer.policies = site.liar.policies
             let entries = lives.map { life in
                 var entry = CounterCell.Entry(life: Life(life))
@@ -180,7 +180,7 @@ import Testing
         }
         var batch = WriteRequest(scope: stock, writes: keys.map { Write(.increment(1), $0) })
         batch.idempotency = ("batch", .zero)
-        #expect(try await site.one.write(batch).last?.value == 641)
+        #expect(try await site.one.writer.write(batch).last?.value == 641)
     }
 
     @Test func `refuses a record that is not a valid cell of its author`() async throws {
@@ -217,7 +217,7 @@ import Testing
             of: site.liar.author.node, created: 1, reason: "", cuts: [], key: site.mesh.revoke,
             mesh: site.mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            site.one.revocations.add(document) { continuation.resume(with: $0) }
+            site.one.writer.revocations.add(document) { continuation.resume(with: $0) }
         }
         #expect(try site.one.shown(stock, "a") == #"{"value":140}"#)
     }

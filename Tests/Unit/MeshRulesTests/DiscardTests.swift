@@ -23,7 +23,8 @@ private let orders: Scope = Scope("orders@site/s1")!
     private func define(_ retention: Retention, version: UInt64, at store: Store) async throws {
         let write: Write = try mesh.define(
             "orders", .orders, retention: retention, created: 1_600_000_000_000 + version)
-        _ = try await store.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
+        _ = try await store.writer.write(
+            WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
     }
 
     /// Returns a store that has received one commit per range, and then their author's revocation.
@@ -32,7 +33,7 @@ private let orders: Scope = Scope("orders@site/s1")!
     ) async throws -> Store {
         let store: Store = try kind.open(mesh, mesh.identity("centre", site: "hq", central: true))
         try await define(.forever, version: 0, at: store)
-        try store.certificates.add(writer.identity.certificate)
+        try store.reader.certificates.add(writer.identity.certificate)
         var last: CommitHeader?
         for range in ranges {
             let commit: Commit = writer.commit(
@@ -46,18 +47,18 @@ private let orders: Scope = Scope("orders@site/s1")!
             of: writer.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            store.revocations.add(revocation) { continuation.resume(with: $0) }
+            store.writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
         return store
     }
 
     private func count(at store: Store, onDay day: UInt64, isTrusted: Bool = true) throws -> Int {
         var clock: PurgeEvidence = PurgeEvidence()
-        clock.now = store.milliseconds + day * 86_400_000
+        clock.now = store.reader.milliseconds + day * 86_400_000
         clock.isClockConfirmed = isTrusted
-        var purger: Purger = Purger(store)
+        var purger: Purger = Purger(store.writer)
         try purger.run(clock) {}
-        return try DiscardedRecords(store).all(in: "orders").count
+        return try DiscardedRecords(store.reader).all(in: "orders").count
     }
 
     @Test(arguments: StoreKind.allCases)
@@ -71,13 +72,15 @@ private let orders: Scope = Scope("orders@site/s1")!
         #expect(try store.text(orders, "k1") == nil)
         for day: UInt64 in [0, 29] {
             let page: [UInt8] = try #require(
-                try store.read { try $0.mark(DiscardArchive.mark(ofPage: 0)) })
-            #expect(String(decoding: page, as: UTF8.self).contains("secret") == (store.seal == nil))
+                try store.reader.read { try $0.mark(DiscardArchive.mark(ofPage: 0)) })
+            #expect(
+                String(decoding: page, as: UTF8.self).contains("secret")
+                    == (store.reader.seal == nil))
             #expect(try count(at: store, onDay: day) == 8)
         }
         #expect(try count(at: store, onDay: 9000, isTrusted: false) == 8)
         #expect(try count(at: store, onDay: 30) == 0)
-        #expect(try DiscardedRecords(store).directory().isEmpty)
+        #expect(try DiscardedRecords(store.reader).directory().isEmpty)
     }
 
     @Test(arguments: [Retention.dropped, .period(RetentionPeriod("2d")!)])
@@ -86,14 +89,14 @@ private let orders: Scope = Scope("orders@site/s1")!
         #expect(try count(at: store, onDay: 0) == 2)
         try await define(retention, version: 1, at: store)
         #expect(try count(at: store, onDay: 2) == 0)
-        #expect(try DiscardedRecords(store).directory().isEmpty)
+        #expect(try DiscardedRecords(store.reader).directory().isEmpty)
     }
 
     @Test(.enabled(if: runsSlowTests))
     func `records that do not fit in the archive are counted`() async throws {
         let store: Store = try await discard(
             (1...260).map { $0...$0 }, text: String(repeating: "x", count: 65_536))
-        #expect(try DiscardedRecords(store).all(in: "orders").count == 255)
-        #expect(try DiscardedRecords(store).directory().overflow == 5)
+        #expect(try DiscardedRecords(store.reader).all(in: "orders").count == 255)
+        #expect(try DiscardedRecords(store.reader).directory().overflow == 5)
     }
 }

@@ -31,7 +31,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
     private func store(_ name: String) async throws -> Store {
         let store = try mesh.store(mesh.identity(name))
         #expect(try await store.reconcile(with: centre) != nil)
-        for one in [liar, reader] { try store.certificates.add(one.identity.certificate) }
+        for one in [liar, reader] { try store.reader.certificates.add(one.identity.certificate) }
         return store
     }
 
@@ -129,10 +129,11 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         _ = try await one.take(liar.run([winner]))
         _ = try await one.take(liar.fill([other]))
         func keptOf(_ commit: Commit) throws -> [Int] {
-            try one.streams.next(.losers(of: liar.identity.certificate.node)).messages.flatMap(
-                \.commits
-            )
-            .first { $0.header == commit.header }?.proof.presentOffsets ?? []
+            try one.reader.streams.next(.losers(of: liar.identity.certificate.node)).messages
+                .flatMap(
+                    \.commits
+                )
+                .first { $0.header == commit.header }?.proof.presentOffsets ?? []
         }
         // The store retains the union of the records that different relays send.
         _ = try await one.take(liar.fill([part(loser, [4])]))
@@ -214,7 +215,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
                 liar, ["r"], first: UInt64(place), above: commits[place - 1],
                 after: commits[place - 2])
             #expect(try await one.take(liar.fill([rival])).isFork)
-            let shown = try one.streams.next(.evidence(prices, liar.author)).messages
+            let shown = try one.reader.streams.next(.evidence(prices, liar.author)).messages
                 .flatMap(\.commits).map(\.header.first)
             #expect(shown.min() == UInt64(place) && shown.count >= 2)
         }
@@ -302,9 +303,9 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         let others = try (0..<400).map { try copy.record("o/\($0)", "other life") }
         let busy = PeerWriter(identity, life: 77).message(prices, others)
         // While the first job runs, the other two queue up and then share a transaction.
-        async let first = till.ingest([busy])
-        async let receipts = till.write(WriteRequest(scope: prices, writes: [write]))
-        async let judged = till.ingest([copy.run([elsewhere])])
+        async let first = till.writer.ingest([busy])
+        async let receipts = till.writer.write(WriteRequest(scope: prices, writes: [write]))
+        async let judged = till.writer.ingest([copy.run([elsewhere])])
         _ = try await (first, receipts, judged)
         #expect(try till.values(prices, "sold") == ["7"])
         try await agree(till, centre)

@@ -27,17 +27,19 @@ private let orders = Scope("orders@site/s1")!
     /// The bookmark of a consumer that has read a store's entire feed.
     private func standing(_ store: Store) throws -> Bookmark {
         try #require(
-            try store.bookmarks.make(at: store.lastPosition, of: "x", since: store.damageMet, apps))
+            try store.reader.bookmarks.make(
+                at: store.reader.lastPosition, of: "x", since: store.reader.damageMet, apps))
     }
 
     /// The keys that `store` sends after a bookmark from `other`; nil if it demands a resync.
     private func told(
         _ store: Store, to place: Bookmark, of other: Store
     ) throws -> [String]? {
-        guard let start = try store.bookmarks.resume(place, of: other.epoch, apps) else {
+        guard let start = try store.reader.bookmarks.resume(place, of: other.reader.epoch, apps)
+        else {
             return nil
         }
-        var feed = PagedFeed(store, from: start, filter: .init(scopes: { !$0.isOfMesh }))
+        var feed = PagedFeed(store.reader, from: start, filter: .init(scopes: { !$0.isOfMesh }))
         var keys: [String] = []
         while true {
             let page = try feed.nextPage(at: .zero)
@@ -77,7 +79,7 @@ private let orders = Scope("orders@site/s1")!
         let request = WriteRequest(
             scope: orders, writes: [Write(.put, try RecordKey("o"), body: [1])],
             idempotency: ("sale", Blake2b.hash([1])))
-        for store in [one, two] { _ = try await store.write(request) }
+        for store in [one, two] { _ = try await store.writer.write(request) }
         let after = try standing(one)
         #expect(try await two.reconcile(with: one) != nil)
         #expect(try told(two, to: before, of: one) == ["o"])
@@ -88,7 +90,7 @@ private let orders = Scope("orders@site/s1")!
     @Test func `must resync if the server lacks records that it has received`() async throws {
         let (mesh, one, two) = try await stores(.sqlite)
         let thief = PeerWriter(mesh.identity("thief"))
-        for store in [one, two] { try store.certificates.add(thief.identity.certificate) }
+        for store in [one, two] { try store.reader.certificates.add(thief.identity.certificate) }
         _ = try await one.take(thief.message(prices, [try thief.record("x", "free")]))
         let place = try standing(one)
         #expect(try told(two, to: place, of: one) == nil)
@@ -99,7 +101,7 @@ private let orders = Scope("orders@site/s1")!
             of: thief.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            two.revocations.add(document) { continuation.resume(with: $0) }
+            two.writer.revocations.add(document) { continuation.resume(with: $0) }
         }
         #expect(try told(two, to: place, of: one) == nil)
     }
@@ -109,7 +111,7 @@ private let orders = Scope("orders@site/s1")!
     {
         let (mesh, one, two) = try await stores(.sqlite)
         let clone = PeerWriter(mesh.identity("clone"))
-        for store in [one, two] { try store.certificates.add(clone.identity.certificate) }
+        for store in [one, two] { try store.reader.certificates.add(clone.identity.certificate) }
         _ = try await one.take(clone.message(prices, [try clone.record("x", "here")]))
         _ = try await two.take(clone.message(prices, [try clone.record("x", "there")]))
         #expect(try told(two, to: try standing(one), of: one) == nil)
@@ -119,7 +121,7 @@ private let orders = Scope("orders@site/s1")!
     @Test func `receives the branch of a fork that it has missed`() async throws {
         let (mesh, one, two) = try await stores(.sqlite)
         let clone = PeerWriter(mesh.identity("clone"))
-        for store in [one, two] { try store.certificates.add(clone.identity.certificate) }
+        for store in [one, two] { try store.reader.certificates.add(clone.identity.certificate) }
         let first = clone.commit(orders, [try clone.record("here")])
         let rival = clone.commit(orders, [try clone.record("there")])
         let end = clone.commit(
@@ -136,7 +138,7 @@ private let orders = Scope("orders@site/s1")!
     @Test func `can resume at a site with a thousand logs`() async throws {
         let (mesh, one, two) = try await stores(.sqlite)
         let till = mesh.identity("till")
-        for store in [one, two] { try store.certificates.add(till.certificate) }
+        for store in [one, two] { try store.reader.certificates.add(till.certificate) }
         func sales(_ days: ClosedRange<UInt64>) throws -> [CommitsMessage] {
             try days.map { day in
                 let writer = PeerWriter(till, life: day &* 0x9e37_79b9_7f4a_7c15)
@@ -146,16 +148,16 @@ private let orders = Scope("orders@site/s1")!
         try await two.put(orders, "o/first", "sold")
         #expect(try await one.reconcile(with: two) != nil)
         let years = try sales(1...1000)
-        for store in [one, two] { _ = try await store.ingest(years) }
+        for store in [one, two] { _ = try await store.writer.ingest(years) }
         let place = try standing(one)
         #expect(place.checkpoint.map { $0.count < 2000 } == true)
-        _ = try await two.ingest(try sales(1001...1010))
+        _ = try await two.writer.ingest(try sales(1001...1010))
         // An old log can still grow if it is its server's latest.
         try await two.put(orders, "o/last", "sold")
         let news = try #require(try told(two, to: place, of: one)).filter { $0.hasPrefix("o/") }
         #expect(news.sorted() == ((1001...1010).map { "o/\($0)" } + ["o/last"]).sorted())
         // The second server lacks this log, and may never receive it.
-        _ = try await one.ingest(try sales(2000...2000))
+        _ = try await one.writer.ingest(try sales(2000...2000))
         #expect(try told(two, to: try standing(one), of: one) == nil)
     }
 
@@ -168,7 +170,7 @@ private let orders = Scope("orders@site/s1")!
             let writes = try (0..<1000).map {
                 Write(.put, try RecordKey("k/\(part)/\($0)"), body: [1])
             }
-            _ = try await two.write(WriteRequest(scope: prices, writes: writes))
+            _ = try await two.writer.write(WriteRequest(scope: prices, writes: writes))
         }
         #expect(try told(two, to: place, of: one) == nil)
     }
@@ -183,8 +185,10 @@ private let orders = Scope("orders@site/s1")!
         let two = try mesh.store(mesh.identity("b"))
         for store in [one, two] { #expect(try await store.reconcile(with: centre) != nil) }
         for store in [one, two] {
-            for key in ["a", "b", "c"] { try await store.put(prices, key, "of \(store.author)") }
-            try await store.put(orders, "o", "of \(store.author)")
+            for key in ["a", "b", "c"] {
+                try await store.put(prices, key, "of \(store.reader.author)")
+            }
+            try await store.put(orders, "o", "of \(store.reader.author)")
         }
         try await one.put(prices, "single", "1")
         // Two concurrent tombstones are not a conflict.
@@ -193,13 +197,13 @@ private let orders = Scope("orders@site/s1")!
             try await store.delete(prices, "gone")
         }
         #expect(try await one.reconcile(with: two) != nil)
-        let first = try one.conflicts(in: prices, after: nil, limit: 2)
+        let first = try one.reader.conflicts(in: prices, after: nil, limit: 2)
         #expect(first.states.map(\.key.description) == ["a", "b"])
-        let rest = try one.conflicts(in: prices, after: first.next, limit: 2)
+        let rest = try one.reader.conflicts(in: prices, after: first.next, limit: 2)
         #expect(rest.states.map(\.key.description) == ["c"] && rest.next == nil)
-        #expect(try one.conflicts(in: orders, after: nil, limit: 2).states.isEmpty)
+        #expect(try one.reader.conflicts(in: orders, after: nil, limit: 2).states.isEmpty)
         try await one.put(prices, "b", "settled")
-        let left = try one.conflicts(in: prices, after: nil, limit: 10)
+        let left = try one.reader.conflicts(in: prices, after: nil, limit: 10)
         #expect(left.states.map(\.key.description) == ["a", "c"])
     }
 }

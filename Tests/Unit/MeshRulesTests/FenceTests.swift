@@ -24,7 +24,7 @@ import Testing
     private func fenceSale(at store: Store) async throws -> Bool {
         let fence: RequestFence = try #require(try sale().fence(for: .floor))
         return await withCheckedContinuation { continuation in
-            store.retries.fence(fence) { continuation.resume(returning: $0) }
+            store.writer.retries.fence(fence) { continuation.resume(returning: $0) }
         }
     }
 
@@ -33,37 +33,39 @@ import Testing
         let site = try await MergeSite(kind)
         _ = try await site.one.add("a", 5, "in one")
         _ = try await site.other.add("a", 5, "in other")
-        let receipts: [Receipt] = try await site.one.write(sale())
+        let receipts: [Receipt] = try await site.one.writer.write(sale())
         #expect(try await fenceSale(at: site.one) == false)
         #expect(try await fenceSale(at: site.other))
-        await #expect(throws: StoreError.fenced(.floor)) { try await site.other.write(sale()) }
+        await #expect(throws: StoreError.fenced(.floor)) {
+            try await site.other.writer.write(sale())
+        }
         // Not every server fenced the sale, so a retry must succeed once its records arrive.
         try await site.meet()
-        #expect(try await site.other.write(sale()).map(\.dot) == receipts.map(\.dot))
+        #expect(try await site.other.writer.write(sale()).map(\.dot) == receipts.map(\.dot))
     }
 
     @Test(arguments: [false, true])
     func `has an unknown outcome if part of it has arrived`(isCounter: Bool) async throws {
         let site = try await MergeSite()
         _ = try await site.one.add("a", 1, "in")
-        _ = try await site.one.write(sale())
+        _ = try await site.one.writer.write(sale())
         let rival = Write(.patch(Array(#"{"seat":2}"#.utf8)), try RecordKey("a"))
-        _ = try await site.other.write(WriteRequest(scope: cards, writes: [rival]))
-        try site.other.certificates.add(site.one.identity.certificate)
-        let part = StreamRequest.tail(isCounter ? stock : cards, site.one.author, after: 0)
-        for message in try site.one.streams.next(part).messages {
+        _ = try await site.other.writer.write(WriteRequest(scope: cards, writes: [rival]))
+        try site.other.reader.certificates.add(site.one.reader.identity.certificate)
+        let part = StreamRequest.tail(isCounter ? stock : cards, site.one.reader.author, after: 0)
+        for message in try site.one.reader.streams.next(part).messages {
             _ = try await site.other.take(message)
         }
         await #expect(throws: StoreError.outcomeUnknown(.partlyReplicated)) {
-            try await site.other.write(sale())
+            try await site.other.writer.write(sale())
         }
     }
 
     @Test func `is not final at a server that is catching up`() async throws {
         let site = try await MergeSite()
-        site.one.accessScopes.start(isNewOrRestored: true, isEmpty: false)
+        site.one.reader.accessScopes.start(isNewOrRestored: true, isEmpty: false)
         await #expect(throws: StoreError.outcomeUnknown(.catchingUp)) {
-            try await site.one.write(sale())
+            try await site.one.writer.write(sale())
         }
         #expect(try await fenceSale(at: site.one) == false)
     }

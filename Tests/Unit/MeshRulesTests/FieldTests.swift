@@ -21,7 +21,7 @@ import Testing
         let wanted = #"{"colour":"red","name":"Shirt","price":{"eur":9,"usd":12}}"#
         for store in [site.one, site.other] {
             #expect(try store.shown(cards) == wanted)
-            #expect(try store.get(RecordKey("p"), in: cards)?.versions.count == 1)
+            #expect(try store.reader.get(RecordKey("p"), in: cards)?.versions.count == 1)
         }
     }
 
@@ -34,7 +34,7 @@ import Testing
         try await site.one.patch(#"{"a":2}"#)
         try await site.other.patch(#"{"a":3}"#)
         try await site.meet()
-        let state = try #require(try site.one.get(RecordKey("p"), in: cards))
+        let state = try #require(try site.one.reader.get(RecordKey("p"), in: cards))
         #expect(state.versions.count == 2)
         #expect(state.versions[1].record.part == Array("a".utf8))
         let shown = try #require(try site.one.shown(cards))
@@ -42,7 +42,7 @@ import Testing
         // Writing the winning value resolves the conflict too.
         try await site.other.patch("{\"a\":\(winner)}")
         try await site.meet()
-        #expect(try site.one.get(RecordKey("p"), in: cards)?.versions.count == 1)
+        #expect(try site.one.reader.get(RecordKey("p"), in: cards)?.versions.count == 1)
     }
 
     @Test func `keeps a field that was written concurrently with a deletion`() async throws {
@@ -143,7 +143,7 @@ import Testing
         }
         try await site.other.put(#"{"other":1}"#)
         try await site.meet()
-        let state = try #require(try site.one.get(RecordKey("p"), in: cards))
+        let state = try #require(try site.one.reader.get(RecordKey("p"), in: cards))
         #expect(state.versions.count == 1)
         // Patching a number with an empty object replaces it with an object.
         #expect(try await site.one.change(.patch(Array(#"{"b":{}}"#.utf8)))?.dot != nil)
@@ -156,12 +156,12 @@ import Testing
         let writes = [
             #"{"a":{"x":1}}"#, #"{"a":{"y":2}}"#, #"{"b":1}"#, #"{"b":null}"#,
         ].map { Write(.patch(Array($0.utf8)), key) }
-        _ = try await site.one.write(WriteRequest(scope: cards, writes: writes))
+        _ = try await site.one.writer.write(WriteRequest(scope: cards, writes: writes))
         #expect(try site.one.shown(cards) == #"{"a":{"x":1,"y":2}}"#)
         try await site.meet()
         #expect(try site.other.shown(cards) == #"{"a":{"x":1,"y":2}}"#)
         let many = (0..<500).map { Write(.patch(Array("{\"n\":\($0)}".utf8)), key) }
-        _ = try await site.one.write(WriteRequest(scope: cards, writes: many))
+        _ = try await site.one.writer.write(WriteRequest(scope: cards, writes: many))
         try await site.meet()
     }
 

@@ -20,7 +20,7 @@ private func sell(_ count: Int64 = 1, at store: Store, _ name: String) async thr
 
 private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Store) async {
     await withCheckedContinuation { continuation in
-        giver.transfer(RightsWish(shortage.lacking, for: receiver.author.node)) {
+        giver.writer.transfer(RightsWish(shortage.lacking, for: receiver.reader.author.node)) {
             continuation.resume()
         }
     }
@@ -67,8 +67,8 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
         #expect(nine.lacking.amount == 9 && nine.value == 3)
         await give(nine, from: site.one, to: site.other)
         await give(nine, from: site.one, to: site.other)
-        #expect(site.one.statistics.counts.transferred == 2)
-        #expect(site.one.statistics.counts.transfersRefused == 1)
+        #expect(site.one.reader.statistics.counts.transferred == 2)
+        #expect(site.one.reader.statistics.counts.transfersRefused == 1)
         #expect(try await sell(at: site.one, "one") != nil)
     }
 
@@ -87,7 +87,7 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
         let site = try await MergeSite()
         _ = try await site.one.add("a", 2, "in")
         site.one.close()
-        let again = try site.mesh.store(site.one.identity)
+        let again = try site.mesh.store(site.one.reader.identity)
         #expect(try await sell(at: again, "one") == nil)
         #expect(try await sell(2, at: again, "two") != nil)
     }
@@ -99,10 +99,10 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
         var request = WriteRequest(scope: stock, writes: [write, write, write])
         request.idempotency = ("three", .zero)
         let three = request
-        await #expect(throws: StoreError.self) { _ = try await site.one.write(three) }
+        await #expect(throws: StoreError.self) { _ = try await site.one.writer.write(three) }
         #expect(try site.one.shown(stock, "a") == #"{"value":2}"#)
         request = WriteRequest(scope: stock, writes: [write, write])
         request.idempotency = ("two", .zero)
-        #expect(try await site.one.write(request).last?.value == 0)
+        #expect(try await site.one.writer.write(request).last?.value == 0)
     }
 }

@@ -56,7 +56,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         var generator = SeededGenerator(seed: UInt64(run))
         let stores = [try await store("a"), try await store("b"), try await store("c")]
         for (place, store) in stores.enumerated() {
-            try store.certificates.add(liar.identity.certificate)
+            try store.reader.certificates.add(liar.identity.certificate)
             // Each server gets a different branch first, and then random commits in random order.
             #expect(try await store.take(liar.run(histories[place])).hasAdvanced)
             let others = histories.flatMap(\.self).filter { _ in generator.next() % 2 == 0 }
@@ -85,7 +85,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
             draw += 1
         }
         let stores = [try await store("a"), try await store("b")]
-        for store in stores { try store.certificates.add(liar.identity.certificate) }
+        for store in stores { try store.reader.certificates.add(liar.identity.certificate) }
         #expect(try await stores[0].take(liar.run(short)).hasAdvanced)
         try await stores[0].put(prices, "k/4", "newer")
         #expect(try await stores[1].take(liar.run([long])).hasAdvanced)
@@ -119,7 +119,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
     {
         let till = PeerWriter(mesh.identity("till"))
         let store = try await store("a")
-        try store.certificates.add(till.identity.certificate)
+        try store.reader.certificates.add(till.identity.certificate)
         let old = try #require(try await store.put(prices, "tea", "old").dot)
         let loser = till.commit(
             prices, [try till.record("tea", seen: [old]), try till.record("new")])
@@ -129,10 +129,11 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
             winner = till.commit(prices, [try till.record("other", "\(draw)")])
         }
         _ = try await store.take(till.run([loser]))
-        let position = store.lastPosition
+        let position = store.reader.lastPosition
         _ = try await store.take(till.fill([winner]))
         #expect(try store.values(prices, "tea") == ["old"] && store.values(prices, "new") == [])
-        let told = try store.changes(after: position, limit: 10).changes.map(\.key.description)
+        let told = try store.reader.changes(after: position, limit: 10).changes.map(
+            \.key.description)
         #expect(Set(told) == ["tea", "new", "other"])
     }
 
@@ -141,7 +142,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
     func `retains every record of two long branches`() async throws {
         let till = PeerWriter(mesh.identity("till"))
         let store = try await store("a")
-        try store.certificates.add(till.identity.certificate)
+        try store.reader.certificates.add(till.identity.certificate)
         let count = 900
         var keys: Set<String> = []
         for name in ["one", "other"] {
@@ -160,11 +161,12 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
             }
         }
         var held = Set(
-            try store.list(prices, prefix: [], after: nil, limit: 2 * count).map(\.key.description))
+            try store.reader.list(prices, prefix: [], after: nil, limit: 2 * count).map(
+                \.key.description))
         #expect(held.count >= count)
         var request: StreamRequest? = .losers(of: till.author.node)
         while let next = request {
-            let chunk = try store.streams.next(next)
+            let chunk = try store.reader.streams.next(next)
             for record in chunk.messages.flatMap(\.commits).flatMap(\.records) {
                 held.insert(try Record(decoding: record).key.description)
             }
@@ -186,13 +188,13 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         let path = mesh.path(identity)
         try FileManager.default.copyItem(atPath: path, toPath: path + ".kept")
         till = try mesh.store(identity, memory: memory)
-        let position = till.lastPosition
+        let position = till.reader.lastPosition
         // The centre supersedes one record of this commit, so that only two stay live.
         let batch = try ["x", "y", "z"].map { Write(.put, try RecordKey($0), body: [7]) }
-        _ = try await till.write(WriteRequest(scope: prices, writes: batch))
+        _ = try await till.writer.write(WriteRequest(scope: prices, writes: batch))
         #expect(try await till.reconcile(with: centre) != nil)
         try await centre.put(prices, "x", "replaced at the centre")
-        let cursor = till.lastPosition
+        let cursor = till.reader.lastPosition
         till.close()
         for suffix in ["", "-wal", "-shm"] {
             try? FileManager.default.removeItem(atPath: path + suffix)
@@ -212,7 +214,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         }
         // A feed consumer that read the first branch has to resync.
         #expect(position < cursor)
-        #expect(till.epoch != memory.epoch)
-        #expect(try till.resume(cursor, of: memory.epoch) == nil)
+        #expect(till.reader.epoch != memory.epoch)
+        #expect(try till.reader.resume(cursor, of: memory.epoch) == nil)
     }
 }

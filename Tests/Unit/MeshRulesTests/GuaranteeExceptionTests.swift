@@ -36,15 +36,15 @@ private let orders = Scope("orders@site/s1")!
         let overwrite = WriteRequest(
             scope: prices, writes: [try write("new")], idempotency: ("a", .zero))
         try await one.put(prices, "tea", "old")
-        _ = try await one.write(overwrite)
+        _ = try await one.writer.write(overwrite)
         // The other server's clock is behind, so its attempt seems the earlier one.
-        _ = try await other.write(overwrite)
+        _ = try await other.writer.write(overwrite)
         for _ in 0..<2 { #expect(try await one.reconcile(with: other) != nil) }
         let revocation = Revocation(
-            of: other.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
+            of: other.reader.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            one.revocations.add(revocation) { continuation.resume(with: $0) }
+            one.writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
         #expect(try one.values(prices, "tea") == ["old"])
     }
@@ -53,9 +53,11 @@ private let orders = Scope("orders@site/s1")!
         let parts = try [prices, orders].map {
             WriteRequest.Part(scope: $0, writes: [try write("1")])
         }
-        _ = try await one.write(WriteRequest(parts[0], [parts[1]]))
-        try other.certificates.add(one.identity.certificate)
-        for message in try one.streams.next(.tail(prices, one.author, after: 0)).messages {
+        _ = try await one.writer.write(WriteRequest(parts[0], [parts[1]]))
+        try other.reader.certificates.add(one.reader.identity.certificate)
+        for message in try one.reader.streams.next(.tail(prices, one.reader.author, after: 0))
+            .messages
+        {
             _ = try await other.take(message)
         }
         #expect(try [prices, orders].map { try other.values($0, "tea") } == [["1"], []])
@@ -67,7 +69,9 @@ private let orders = Scope("orders@site/s1")!
     func `revives a value that only a lost first commit replaced`(isLost: Bool) async throws {
         let (till, peer) = (mesh.identity("till"), PeerWriter(mesh.identity("peer")))
         let (first, second) = (PeerWriter(till, life: 1), PeerWriter(till, life: 2))
-        for identity in [till, peer.identity] { try one.certificates.add(identity.certificate) }
+        for identity in [till, peer.identity] {
+            try one.reader.certificates.add(identity.certificate)
+        }
         _ = try await one.take(first.message(prices, [first.record("tea", "old")]))
         // The commit waits for a record that never arrives, so only its header is kept.
         let unknown: [Dot] = isLost ? [PeerWriter(mesh.identity("gone")).dot(1)] : []
@@ -95,12 +99,14 @@ private let orders = Scope("orders@site/s1")!
         case .retriedAddition: _ = try await seller.add("a", 1, "in")
         case .inheritedRights:
             let servers: [RightsDirectory.Server] = [
-                .init(site.one.author.node, .former), .init(seller.author.node, .alive),
+                .init(site.one.reader.author.node, .former),
+                .init(seller.reader.author.node, .alive),
             ]
-            seller.rights.apply(.site(seller.site, servers))
+            seller.reader.rights.apply(.site(seller.reader.site, servers))
         case .outdatedDisk:
             seller = try Store(
-                path: site.mesh.path(site.one.identity) + ".copy", identity: site.one.identity,
+                path: site.mesh.path(site.one.reader.identity) + ".copy",
+                identity: site.one.reader.identity,
                 lock: nil, wallMilliseconds: { 1_700_000_000_000 })
             #expect(try await seller.reconcile(with: site.other) != nil)
         }

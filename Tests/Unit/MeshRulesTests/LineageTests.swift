@@ -16,7 +16,7 @@ private let prices = Scope("prices@site/s1")!
 extension Store {
     /// The number of logs that anti-entropy compares, not counting lineage summaries.
     fileprivate func comparedLogs() throws -> Int {
-        try consult { try $0.logs(of: prices) }.count { !$0.author.life.isSeal }
+        try reader.consult { try $0.logs(of: prices) }.count { !$0.author.life.isSeal }
     }
 }
 
@@ -60,7 +60,7 @@ extension Store {
         let revocation = Revocation(
             of: node, created: 1, reason: "", cuts: cuts, key: mesh.revoke, mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            centre.revocations.add(revocation) { continuation.resume(with: $0) }
+            centre.writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
     }
 
@@ -81,9 +81,9 @@ extension Store {
 
     @Test func `has the same record counts in the cache as on disk`() async throws {
         func check(_ store: Store) throws {
-            store.settle()
-            let stored: [Scope: UInt64] = try store.read { try $0.knownCounts() }
-            #expect(try store.knownCounts() == stored)
+            store.writer.settle()
+            let stored: [Scope: UInt64] = try store.reader.read { try $0.knownCounts() }
+            #expect(try store.reader.knownCounts() == stored)
         }
         for day in 1...10 {
             try await boot { till in
@@ -99,13 +99,15 @@ extension Store {
 
     @Test func `keeps its record counts cached after an ordinary commit`() async throws {
         try await boot { till in
-            till.settle()
-            centre.settle()
-            _ = try (till.knownCounts(), centre.knownCounts())
+            till.writer.settle()
+            centre.writer.settle()
+            _ = try (till.reader.knownCounts(), centre.reader.knownCounts())
             try await till.put(prices, "tea", "1")
-            _ = try await centre.ingest(till.everything(of: prices))
+            _ = try await centre.writer.ingest(till.everything(of: prices))
             for store in [till, centre] {
-                let counts: [Scope: UInt64]? = try CacheOnly.attempt { try store.knownCounts() }
+                let counts: [Scope: UInt64]? = try CacheOnly.attempt {
+                    try store.reader.knownCounts()
+                }
                 #expect(counts?[prices] == 1)
             }
         }
@@ -122,12 +124,16 @@ extension Store {
         #expect(try late.values(prices, "tea") == ["15"])
         #expect(try late.values(prices, "soup") == ["first day"])
         // Neither server appears to lag, and a feed consumer can fail over between them.
-        #expect(try [centre, late].map { try $0.knownCounts()[prices] } == [16, 16])
-        let place = try centre.bookmarks.make(at: centre.lastPosition, of: "app", since: 0) {
+        #expect(try [centre, late].map { try $0.reader.knownCounts()[prices] } == [16, 16])
+        let place = try centre.reader.bookmarks.make(
+            at: centre.reader.lastPosition, of: "app", since: 0
+        ) {
             $0 == prices
         }
         #expect(
-            try late.bookmarks.resume(#require(place), of: centre.epoch) { $0 == prices } != nil)
+            try late.reader.bookmarks.resume(#require(place), of: centre.reader.epoch) {
+                $0 == prices
+            } != nil)
     }
 
     @Test(.enabled(if: runsSlowTests), arguments: StoreKind.allCases)
@@ -136,9 +142,9 @@ extension Store {
         let other = try await join("other", kind)
         try await pass(days: 3)
         #expect(try await other.reconcile(with: centre) != nil)
-        #expect(other.statistics.counts.logsForgotten == 4)
+        #expect(other.reader.statistics.counts.logsForgotten == 4)
         // The centre still retains superseded records of those logs.
-        #expect(centre.statistics.counts.logsForgotten == 0)
+        #expect(centre.reader.statistics.counts.logsForgotten == 0)
     }
 
     @Test(.enabled(if: runsSlowTests))
@@ -147,10 +153,10 @@ extension Store {
         let large = Write(.put, try RecordKey("large"), body: [UInt8](repeating: 1, count: 60_000))
         try await boot { till in
             for _ in 0..<300 {
-                _ = try await till.write(WriteRequest(scope: prices, writes: [large]))
+                _ = try await till.writer.write(WriteRequest(scope: prices, writes: [large]))
             }
-            till.settle()
-            #expect(till.statistics.counts.logsForgotten == 4)
+            till.writer.settle()
+            #expect(till.reader.statistics.counts.logsForgotten == 4)
         }
     }
 
@@ -167,7 +173,7 @@ extension Store {
         let node = identity.certificate.node
         if isRevoked {
             try await revoke(
-                node, cuts: centre.revocations.planCutoffs(of: node, before: nil).map(\.cut))
+                node, cuts: centre.writer.revocations.planCutoffs(of: node, before: nil).map(\.cut))
         }
         let late = try await join("late")
         #expect(try await late.reconcile(with: absent) != nil)
@@ -182,7 +188,7 @@ extension Store {
         try await pass(days: 7)
         let late = try await join("late")
         #expect(try late.comparedLogs() == 5)
-        try await revoke(thief.author.node, cuts: [])
+        try await revoke(thief.reader.author.node, cuts: [])
         #expect(try await late.reconcile(with: centre) != nil)
         #expect(try late.values(prices, "soup") == ["honest"])
     }
@@ -202,13 +208,14 @@ extension Store {
         for price in ["1", "2"] {
             try await boot { till in
                 try await till.put(prices, "tea", price)
-                lives.append(till.author.life)
+                lives.append(till.reader.author.life)
             }
         }
         try await centre.delete(prices, "tea")
         let late = try await join("late")
         _ = try await late.take(sealer.run([seal(lives[1])]))
-        let standing = try late.revocations.planCutoffs(of: identity.certificate.node, before: nil)
+        let standing = try late.writer.revocations.planCutoffs(
+            of: identity.certificate.node, before: nil)
         #expect(standing.map(\.cut.life) == [lives[1]])
     }
 
@@ -216,11 +223,11 @@ extension Store {
         var life = Life(0)
         try await boot { till in
             try await till.put(prices, "tea", "0")
-            life = till.author.life
+            life = till.reader.author.life
         }
         let twin = PeerWriter(identity, life: life.value)
         let log = LogName(scope: prices, author: twin.author)
-        let winner = try #require(try centre.logs.end(of: log)).commit
+        let winner = try #require(try centre.reader.logs.end(of: log)).commit
         let tries = try (1...200).map {
             twin.commit(prices, [try twin.record("soup", "acknowledged", stamp: $0)])
         }
@@ -229,8 +236,8 @@ extension Store {
         #expect(try await centre.take(twin.fill([loser])).losingCommits.count == 1)
         try FileManager.default.removeItem(atPath: mesh.path(identity))
         try await boot { till in
-            #expect(try till.logs.end(of: log) == nil)
-            for message in try centre.streams.next(.losers(of: twin.author.node)).messages {
+            #expect(try till.reader.logs.end(of: log) == nil)
+            for message in try centre.reader.streams.next(.losers(of: twin.author.node)).messages {
                 _ = try await till.take(message)
             }
         }
@@ -241,13 +248,13 @@ extension Store {
     @Test func `keeps no empty log when it is revoked from a point in time`() async throws {
         try await pass(days: 3)
         let (late, node) = (try await join("late"), identity.certificate.node)
-        #expect(try late.revocations.planCutoffs(of: node, before: nil).count == 2)
-        #expect(try late.revocations.planCutoffs(of: node, before: .max).count == 1)
+        #expect(try late.writer.revocations.planCutoffs(of: node, before: nil).count == 2)
+        #expect(try late.writer.revocations.planCutoffs(of: node, before: .max).count == 1)
     }
 
     @Test func `has a write deferred until the lineage that it depends on is known`() async throws {
         let lives = (1...3).map { PeerWriter(identity, life: $0) }
-        try centre.certificates.add(identity.certificate)
+        try centre.reader.certificates.add(identity.certificate)
         _ = try await centre.take(lives[0].message(prices, [lives[0].record("tea", "old")]))
         // The second generation inherited the first, but the commit that says so does not arrive.
         _ = try await centre.take(lives[1].message(prices, [lives[1].record("tea")], first: 2))
@@ -259,13 +266,14 @@ extension Store {
     @Test func `never signs a future dot of its own log that an attacker has named`() async throws {
         let liar = PeerWriter(mesh.identity("liar"))
         try await boot { till in
-            try till.certificates.add(liar.identity.certificate)
+            try till.reader.certificates.add(liar.identity.certificate)
             for life in [Life(1), Life(2)] {
                 let commit = seal(life)
                 _ = try await till.take(
                     life == Life(1) ? sealer.run([commit]) : sealer.fill([commit]))
             }
-            let lie = try liar.record("tea", seen: [Dot(author: till.author, sequence: 1000)])
+            let lie = try liar.record(
+                "tea", seen: [Dot(author: till.reader.author, sequence: 1000)])
             #expect(try await till.take(liar.message(prices, [lie])).stored == 1)
             try await till.put(prices, "tea", "1")
             try await till.put(prices, "soup", "2")
@@ -279,7 +287,7 @@ extension Store {
         func id(_ commit: Commit) -> Digest { commit.header.id(in: mesh.root.meshID) }
         let first = seal(liar.author.life)
         let second = try #require((1...).lazy.map { seal(Life($0)) }.first { id($0) < id(first) })
-        try centre.certificates.add(identity.certificate)
+        try centre.reader.certificates.add(identity.certificate)
         let others = [try await join("a"), try await join("b")]
         _ = try await centre.take(liar.message(prices, [try liar.record("tea")]))
         try await centre.put(prices, "tea", "honest")

@@ -50,19 +50,20 @@ import Testing
     private func define(_ name: String, _ merge: MergeKind, _ period: String) async throws {
         let write = try mesh.define(
             name, NamespacePolicy(audience: .site, writers: .site, merge: merge),
-            retention: .period(RetentionPeriod(period)!), created: second.milliseconds)
-        _ = try await second.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
+            retention: .period(RetentionPeriod(period)!), created: second.reader.milliseconds)
+        _ = try await second.writer.write(
+            WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
     }
 
     /// Lets time pass, and then the servers purge and exchange records through the first of them.
     private func settle(after seconds: UInt64 = 0, _ servers: Store...) async throws {
         clock.now.add(seconds * 1000, ordering: .relaxed)
         var evidence = PurgeEvidence()
-        (evidence.now, evidence.isClockConfirmed) = (shop.milliseconds, true)
-        evidence.settled = Set(servers.map(\.author.node))
+        (evidence.now, evidence.isClockConfirmed) = (shop.reader.milliseconds, true)
+        evidence.settled = Set(servers.map(\.reader.author.node))
         for _ in 0..<3 {
             for server in servers {
-                var purger = Purger(server)
+                var purger = Purger(server.writer)
                 try purger.run(evidence) {}
             }
             for server in servers.dropFirst() { _ = try await server.reconcile(with: servers[0]) }
@@ -71,11 +72,12 @@ import Testing
 
     private func revokeFirst(at servers: Store...) async throws {
         let revocation = Revocation(
-            of: first.author.node, created: shop.milliseconds, reason: "stolen", cuts: [],
+            of: first.reader.author.node, created: shop.reader.milliseconds, reason: "stolen",
+            cuts: [],
             serials: [], key: mesh.revoke, mesh: mesh.root.meshID)
         for server in servers {
             _ = try await withCheckedThrowingContinuation { done in
-                server.revocations.add(revocation) { done.resume(with: $0) }
+                server.writer.revocations.add(revocation) { done.resume(with: $0) }
             }
         }
     }
@@ -86,12 +88,12 @@ import Testing
 
     private func forge(_ dot: Dot) async throws {
         for request in try ScopeLists(of: carts, []).requests(adding: set(dot), knownCount: 0) {
-            _ = try await first.write(request)
+            _ = try await first.writer.write(request)
         }
     }
 
     private func claims() throws -> Int {
-        try shop.list(CopyCodec.scope(at: "s1"), prefix: [], after: nil, limit: .max).count
+        try shop.reader.list(CopyCodec.scope(at: "s1"), prefix: [], after: nil, limit: .max).count
     }
 
     /// Leaves `stale` with a value and an order of which no other server has a row or a tombstone.
@@ -100,7 +102,7 @@ import Testing
         try await settle(first, shop, stale)
         try await shop.delete(carts, "k")
         for days: UInt64 in [0, 101, 31] { try await settle(after: days * day, first, shop) }
-        #expect(try shop.liveCount(in: carts) + shop.liveCount(in: orders) == 0)
+        #expect(try shop.reader.liveCount(in: carts) + shop.reader.liveCount(in: orders) == 0)
     }
 
     private func expectValue(_ value: String?, in scopes: Scope...) throws {
@@ -129,7 +131,7 @@ import Testing
         #expect(try shop.text(carts, "k") == nil)
         for _ in 0..<2 { try await settle(after: day, shop) }
         shop.close()
-        let identity = shop.identity
+        let identity = shop.reader.identity
         shop = stale
         shop = try mesh.store(identity, clock: { [clock] in clock.now.load(ordering: .relaxed) })
         _ = try await stale.reconcile(with: shop)
@@ -164,7 +166,7 @@ import Testing
         try await forge(#require(receipt.dot))
         try await settle(second, first, shop, stale)
         try await settle(after: 11 * day, second, shop, stale)
-        #expect(try second.liveCount(in: carts) == 0)
+        #expect(try second.reader.liveCount(in: carts) == 0)
         try await revokeFirst(at: second)
         for _ in 0..<3 { try await settle(after: 60, second, shop, stale) }
         try expectValue("x", in: carts)
@@ -187,10 +189,12 @@ import Testing
         let dot = try #require(await shop.put(carts, "k", "x").dot)
         try await revokeFirst(at: second)
         let writes = [
-            try PurgeClaim(firstOf: DotSet(set(dot)), in: carts).write(by: stale.author.node),
+            try PurgeClaim(firstOf: DotSet(set(dot)), in: carts).write(
+                by: stale.reader.author.node),
             Write(.put, try RecordKey("purged/junk"), body: [1]),
         ]
-        _ = try await stale.write(WriteRequest(scope: CopyCodec.scope(at: "s1"), writes: writes))
+        _ = try await stale.writer.write(
+            WriteRequest(scope: CopyCodec.scope(at: "s1"), writes: writes))
         for _ in 0..<2 { try await settle(after: 60, second, shop, stale) }
         try expectValue("x", in: carts)
     }
@@ -208,20 +212,22 @@ import Testing
         while case let room = (Record.bodyBytesMax - full.encoded.count) / 11, room > 0 {
             for _ in 0..<max(1, room / 2) {
                 count += 1
-                full.add(SequenceSet([1...1]), of: Life(shop.author.life.value ^ (count << 16)))
+                full.add(
+                    SequenceSet([1...1]), of: Life(shop.reader.author.life.value ^ (count << 16)))
             }
         }
-        let key = PurgeList.key(of: LogName(scope: carts, author: shop.author), holding: 1)
+        let key = PurgeList.key(of: LogName(scope: carts, author: shop.reader.author), holding: 1)
         let write = Write(.put, key, contentType: PurgeList.contentType, body: full.encoded)
-        _ = try await second.write(
+        _ = try await second.writer.write(
             WriteRequest(scope: PurgeList.scope(for: carts), writes: [write]))
         await #expect(throws: ScopeLists.Overflow.self) { try await self.settle(self.second) }
-        let open = try second.list(CopyCodec.scope(at: "s1"), prefix: [], after: nil, limit: .max)
-        #expect(try open.map(\.key) == [PurgeClaim.key(of: carts, by: shop.author.node)])
+        let open = try second.reader.list(
+            CopyCodec.scope(at: "s1"), prefix: [], after: nil, limit: .max)
+        #expect(try open.map(\.key) == [PurgeClaim.key(of: carts, by: shop.reader.author.node)])
     }
 
     @Test func `leave no row in an index that missed the removal`() async throws {
-        let index = FieldIndex(of: shop, path: nil)
+        let index = FieldIndex(of: shop.reader, path: nil)
         var query = Query("carts", at: .all)
         query.wantsTotal = true
         _ = try await shop.put(carts, "k", "x")

@@ -24,13 +24,13 @@ extension Store {
             scope: stock,
             writes: [Write(.increment(amount, hasFloor: hasFloor), try RecordKey(key))])
         request.idempotency = (name, Blake2b.hash(Array("\(key) \(amount)".utf8)))
-        return try await write(request).first
+        return try await writer.write(request).first
     }
 
     func change(
         _ effect: Write.Effect, _ key: String = "p"
     ) async throws -> Receipt? {
-        try await write(
+        try await writer.write(
             WriteRequest(scope: cards, writes: [Write(effect, try RecordKey(key))])
         ).first
     }
@@ -44,7 +44,7 @@ extension Store {
     }
 
     func shown(_ scope: Scope, _ key: String = "p") throws -> String? {
-        try get(RecordKey(key), in: scope)?.value.map {
+        try reader.get(RecordKey(key), in: scope)?.value.map {
             String(decoding: $0.record.body, as: UTF8.self)
         }
     }
@@ -67,7 +67,7 @@ struct MergeSite {
         self.liar = liar
         for store in [one, other] {
             #expect(try await store.reconcile(with: centre) != nil)
-            try store.certificates.add(liar.identity.certificate)
+            try store.reader.certificates.add(liar.identity.certificate)
         }
     }
 

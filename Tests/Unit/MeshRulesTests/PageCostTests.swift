@@ -45,9 +45,9 @@ import Testing
         try await store.put(Scope("_indexes@all")!, scope.namespace, json)
         for start in stride(from: 0, to: count, by: 500) {
             let writes = try (start..<min(count, start + 500)).map { try product($0, of: count) }
-            _ = try await store.write(WriteRequest(scope: scope, writes: writes))
+            _ = try await store.writer.write(WriteRequest(scope: scope, writes: writes))
         }
-        let index = FieldIndex(of: store, path: nil)
+        let index = FieldIndex(of: store.reader, path: nil)
         return try queries.map { text in
             var query = Query(scope.namespace, at: .one("hq"))
             let parameters: [QueryParameters.Parameter] = text.split(separator: "&").map {

@@ -29,7 +29,7 @@ private struct Consumer {
             subscription.scopes[scope] = progress
         }
         var feed = try PagedFeed(
-            store, subscription, filter: .init(scopes: { !$0.isOfMesh }), pageSize: 2)
+            store.reader, subscription, filter: .init(scopes: { !$0.isOfMesh }), pageSize: 2)
         var events: [String] = []
         for time in times {
             for _ in 0..<pages {
@@ -180,7 +180,7 @@ private struct Consumer {
         #expect(try await one.reconcile(with: two) != nil)
         try mesh.rot(mesh.identity("a"), "UPDATE record SET bytes = x'00' WHERE key = 'b'")
         #expect(throws: PagedFeed.Interruption.corruptRow) { try consumer.read(one) }
-        one.settle()
+        one.writer.settle()
         #expect(try consumer.read(one) == ["a=1", "c=1"])
         #expect(try await one.reconcile(with: two) != nil)
         #expect(try consumer.read(one).contains("b=1"))

@@ -43,7 +43,8 @@ private struct Fleet {
         for (name, merge) in [("orders", MergeKind.log), ("carts", .register)] {
             let policy = NamespacePolicy(audience: .site, writers: .site, merge: merge)
             let write = try mesh.define(name, policy, retention: .period(RetentionPeriod("100d")!))
-            _ = try await centre.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
+            _ = try await centre.writer.write(
+                WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
         }
         try await sync(shop, other)
     }
@@ -57,9 +58,9 @@ private struct Fleet {
     func purge(_ servers: Store..., unsettled: Store? = nil) throws {
         for server in servers {
             var evidence = PurgeEvidence()
-            (evidence.now, evidence.isClockConfirmed) = (server.milliseconds, true)
-            evidence.settled = Set(stores.filter { $0 !== unsettled }.map(\.author.node))
-            var purger = Purger(server)
+            (evidence.now, evidence.isClockConfirmed) = (server.reader.milliseconds, true)
+            evidence.settled = Set(stores.filter { $0 !== unsettled }.map(\.reader.author.node))
+            var purger = Purger(server.writer)
             try purger.run(evidence) {}
         }
     }
@@ -70,7 +71,7 @@ private struct Fleet {
             SequenceSet($0.map { $0.sequence...$0.sequence })
         }
         for request in try ScopeLists(of: scope, []).requests(adding: sets, knownCount: 0) {
-            _ = try await centre.write(request)
+            _ = try await centre.writer.write(request)
         }
     }
 }
@@ -90,7 +91,7 @@ private struct Fleet {
         // The shop has not swept yet, and offers the entry again.
         try await fleet.sync(fleet.shop)
         #expect(try fleet.centre.text(orders, "1") == nil)
-        #expect(fleet.centre.statistics.counts.purgedRefused > 0)
+        #expect(fleet.centre.reader.statistics.counts.purgedRefused > 0)
         try fleet.purge(fleet.shop)
         #expect(try fleet.shop.root(of: orders) == fleet.centre.root(of: orders))
     }
@@ -125,7 +126,7 @@ private struct Fleet {
             #expect(try fleet.centre.text(orders, "1") == value)
         }
         func notice() throws -> FeedPosition? {
-            try fleet.centre.read { try $0.lastNotice(through: .end, limit: 1) }
+            try fleet.centre.reader.read { try $0.lastNotice(through: .end, limit: 1) }
         }
         #expect(try notice() != nil)
         fleet.pass(days: 31)
@@ -145,8 +146,8 @@ private struct Fleet {
     @Test func revokingTheCentreRestoresWhatItsListHid() async throws {
         let fleet = try await Fleet()
         let receipt = try await fleet.shop.put(carts, "k", "x")
-        let honest = try fleet.shop.revocations.planCutoffs(
-            of: fleet.centre.author.node, before: nil
+        let honest = try fleet.shop.writer.revocations.planCutoffs(
+            of: fleet.centre.reader.author.node, before: nil
         ).map(\.cut)
         try await fleet.forge([receipt.dot!], in: carts)
         try await fleet.sync(fleet.shop)
@@ -155,10 +156,10 @@ private struct Fleet {
         fleet.pass(days: 29)
         try fleet.purge(fleet.shop)
         let revocation = Revocation(
-            of: fleet.centre.author.node, created: fleet.clocks[0].now, reason: "stolen",
+            of: fleet.centre.reader.author.node, created: fleet.clocks[0].now, reason: "stolen",
             cuts: honest, serials: [], key: fleet.mesh.revoke, mesh: fleet.mesh.root.meshID)
         await withCheckedContinuation { done in
-            fleet.shop.revocations.add(revocation) { _ in done.resume() }
+            fleet.shop.writer.revocations.add(revocation) { _ in done.resume() }
         }
         try fleet.purge(fleet.shop)
         fleet.clocks[1].milliseconds.add(60_000, ordering: .relaxed)
@@ -174,10 +175,10 @@ private struct Fleet {
         try await fleet.sync(fleet.shop)
         fleet.pass(days: 101)
         try fleet.purge(fleet.centre, unsettled: fleet.other)
-        #expect(try fleet.centre.liveCount(in: carts) == 1)
+        #expect(try fleet.centre.reader.liveCount(in: carts) == 1)
         fleet.pass(days: 8)
         try fleet.purge(fleet.centre)
-        #expect(try fleet.centre.liveCount(in: carts) == 0)
+        #expect(try fleet.centre.reader.liveCount(in: carts) == 0)
 
         try await fleet.sync(fleet.other)
         #expect(try fleet.centre.text(carts, "k") == nil)
@@ -198,16 +199,16 @@ private struct Fleet {
             of: [Erasure.Target(key: RecordKey("ann"), in: carts, mesh: mesh)], in: carts,
             before: fleet.clocks[0].now, places: Context([future.dot!]), key: fleet.mesh.enrol,
             mesh: mesh)
-        _ = try await fleet.centre.write(
+        _ = try await fleet.centre.writer.write(
             WriteRequest(
                 scope: Erasure.scope(for: carts),
                 writes: [Write(.put, erasure.key, body: erasure.encoded)]))
         try await fleet.sync(fleet.shop, fleet.other)
         for store in fleet.stores {
-            for (scope, set) in try Eraser(store).pending() {
-                try Eraser(store).removeRows(of: scope, set) {}
+            for (scope, set) in try Eraser(store.writer).pending() {
+                try Eraser(store.writer).removeRows(of: scope, set) {}
             }
-            #expect(try store.get(RecordKey("ann"), in: carts) == nil)
+            #expect(try store.reader.get(RecordKey("ann"), in: carts) == nil)
             #expect(try store.text(carts, "anna") == "another key")
         }
         // The shop's clock is a day behind the operator's.

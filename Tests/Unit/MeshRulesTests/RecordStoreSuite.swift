@@ -36,17 +36,17 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         try await store.delete(prices, "b")
         #expect(try store.values(prices, "a") == ["2"])
         #expect(try store.text(prices, "b") == nil)
-        let page = try store.list(prices, prefix: [], after: nil, limit: 10)
+        let page = try store.reader.list(prices, prefix: [], after: nil, limit: 10)
         #expect(page.map(\.key.description) == ["a"])
-        #expect(try store.liveCount(in: prices) == 2)
-        #expect(try store.knownCounts()[prices] == 4)
+        #expect(try store.reader.liveCount(in: prices) == 2)
+        #expect(try store.reader.knownCounts()[prices] == 4)
     }
 
     @Test(arguments: StoreKind.allCases)
     func `stores a peer's commit once, and replicates it onwards`(kind: StoreKind) async throws {
         let (mesh, centre, store) = try await scene(kind)
         let writer = PeerWriter(mesh.identity("w"))
-        try store.certificates.add(writer.identity.certificate)
+        try store.reader.certificates.add(writer.identity.certificate)
         let message = writer.message(prices, [try writer.record("a"), try writer.record("b")])
         #expect(try await store.take(message).stored == 2)
         #expect(try await store.take(message).isDuplicate)
@@ -57,11 +57,11 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     @Test(arguments: StoreKind.allCases)
     func `pages large values of the feed by bytes and skips none`(kind: StoreKind) async throws {
         let (_, _, store) = try await scene(kind)
-        let begin = store.lastPosition
+        let begin = store.reader.lastPosition
         let keys: [String] = (0..<20).map { "k\($0)" }
         for key in keys { try await store.put(prices, key, String(repeating: "v", count: 1 << 16)) }
-        let first = try store.changes(after: begin, limit: 500)
-        let second = try store.changes(after: first.position, limit: 500)
+        let first = try store.reader.changes(after: begin, limit: 500)
+        let second = try store.reader.changes(after: first.position, limit: 500)
         #expect(first.changes.count < keys.count)
         #expect((first.changes + second.changes).map(\.key.description) == keys)
     }
@@ -71,28 +71,29 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         async throws
     {
         let (mesh, _, store) = try await scene(kind)
-        let begin = store.lastPosition
+        let begin = store.reader.lastPosition
         try await store.put(prices, "a", "1")
         let writer = PeerWriter(mesh.identity("w"))
-        try store.certificates.add(writer.identity.certificate)
+        try store.reader.certificates.add(writer.identity.certificate)
         _ = try await store.take(writer.message(prices, [try writer.record("x", "thief's")]))
-        let (changes, reached) = try store.changes(after: begin, limit: 10)
+        let (changes, reached) = try store.reader.changes(after: begin, limit: 10)
         #expect(changes.map(\.key.description) == ["a", "x"])
         let document = Revocation(
             of: writer.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            store.revocations.add(document) { continuation.resume(with: $0) }
+            store.writer.revocations.add(document) { continuation.resume(with: $0) }
         }
-        let (more, end) = try store.changes(after: reached, limit: 10)
+        let (more, end) = try store.reader.changes(after: reached, limit: 10)
         #expect(more.contains { $0.key.description == "x" && $0.version == nil })
         for position in [begin, changes[0].position, end] {
-            #expect(try store.resume(position, of: store.epoch) == position)
+            #expect(try store.reader.resume(position, of: store.reader.epoch) == position)
         }
         // The record at this cursor was revoked, so the consumer has to resync.
-        #expect(try store.resume(reached, of: store.epoch) == nil)
-        #expect(try store.resume(FeedPosition(column: 1 << 60), of: store.epoch) == nil)
-        #expect(try store.resume(reached, of: [1, 2, 3]) == nil)
+        #expect(try store.reader.resume(reached, of: store.reader.epoch) == nil)
+        #expect(
+            try store.reader.resume(FeedPosition(column: 1 << 60), of: store.reader.epoch) == nil)
+        #expect(try store.reader.resume(reached, of: [1, 2, 3]) == nil)
     }
 
     @Test(arguments: StoreKind.allCases)
@@ -102,14 +103,14 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let records = try kind.records(mesh, identity)
         let first = try kind.open(mesh, identity, on: records)
         let second = try kind.open(mesh, identity, on: records)
-        #expect(first.author != second.author)
+        #expect(first.reader.author != second.reader.author)
         let policy = try mesh.define("menu", .menu)
         let request = WriteRequest(scope: NamespacePolicy.scope, writes: [policy])
-        await #expect(throws: StoreError.leaseLost) { _ = try await first.write(request) }
+        await #expect(throws: StoreError.leaseLost) { _ = try await first.writer.write(request) }
         // After that error the store is closed, and refuses all further writes.
-        await #expect(throws: StoreError.closed) { _ = try await first.write(request) }
+        await #expect(throws: StoreError.closed) { _ = try await first.writer.write(request) }
         await #expect(throws: StoreError.notGranted(NamespacePolicy.scope)) {
-            _ = try await second.write(request)
+            _ = try await second.writer.write(request)
         }
     }
 
@@ -122,29 +123,33 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let writer = try kind.open(mesh, identity, on: records)
         #expect(try await writer.reconcile(with: mesh.centre(all)) != nil)
         let heard = Mutex<[FeedPosition]>([])
-        var observers = Store.Observers()
+        var observers = StoreObservers()
         observers.changed = { news in heard.withLock { $0.append(news.through) } }
         standby.observe(observers)
         var committed: [FeedPosition] = []
         for price in ["1", "2"] {
             try await writer.put(prices, "tea", price)
-            committed.append(writer.lastPosition)
+            committed.append(writer.reader.lastPosition)
             #expect(try standby.values(prices, "tea") == [price])
         }
         #expect(heard.withLock { $0 } == committed)
-        #expect(try standby.resume(standby.lastPosition, of: standby.epoch) == committed.last)
+        #expect(
+            try standby.reader.resume(standby.reader.lastPosition, of: standby.reader.epoch)
+                == committed.last)
     }
 
     @Test(arguments: StoreKind.allCases)
     func `assigns feed positions that ascend and follow the clock`(kind: StoreKind) async throws {
         let (_, _, store) = try await scene(kind)
-        let (begin, keys) = (store.lastPosition, try (0..<100).map { try RecordKey("k\($0)") })
+        let (begin, keys) = (
+            store.reader.lastPosition, try (0..<100).map { try RecordKey("k\($0)") }
+        )
         try await store.put(prices, "k50", "old")
-        let receipts = try await store.write(
+        let receipts = try await store.writer.write(
             WriteRequest(scope: prices, writes: keys.map { Write(.put, $0) }))
         #expect(receipts.indices.filter { !receipts[$0].isNew } == [50])
-        #expect(try store.changes(after: begin, limit: 200).changes.map(\.key) == keys)
-        #expect(begin >= FeedPosition(at: store.milliseconds))
+        #expect(try store.reader.changes(after: begin, limit: 200).changes.map(\.key) == keys)
+        #expect(begin >= FeedPosition(at: store.reader.milliseconds))
     }
 
     @Test(arguments: StoreKind.allCases)
@@ -157,7 +162,9 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         for _ in 0..<30 { _ = try kind.open(mesh, identity, on: records) }
         let store = try kind.open(mesh, identity, on: records)
         #expect(try await store.reconcile(with: mesh.centre(all)) != nil)
-        #expect(try store.resume(store.lastPosition, of: store.epoch) == store.lastPosition)
+        #expect(
+            try store.reader.resume(store.reader.lastPosition, of: store.reader.epoch)
+                == store.reader.lastPosition)
     }
 
     /// The in-memory dictionary store serves as the reference model.
@@ -188,22 +195,25 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             let other = all[Int(random.next() % 3)]
             if other !== writer { _ = try await writer.reconcile(with: other) }
         }
-        let node = thief.identity.certificate.node
+        let node = thief.reader.identity.certificate.node
         let document = Revocation(
             of: node, created: 1, reason: "",
-            cuts: try stores[1].revocations.planCutoffs(of: node, before: nil).map(\.cut).filter {
-                $0.through > 3
-            }
-            .map { .init(scope: $0.scope, life: $0.life, through: $0.through / 2) },
+            cuts: try stores[1].writer.revocations.planCutoffs(of: node, before: nil).map(\.cut)
+                .filter {
+                    $0.through > 3
+                }
+                .map { .init(scope: $0.scope, life: $0.life, through: $0.through / 2) },
             key: mesh.revoke, mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            stores[Int(seed % 2)].revocations.add(document) { continuation.resume(with: $0) }
+            stores[Int(seed % 2)].writer.revocations.add(document) { continuation.resume(with: $0) }
         }
         #expect(try await stores[0].reconcile(with: stores[1]) != nil)
         for scope in [prices, orders, Revocation.scope] {
             #expect(try stores[0].root(of: scope) == stores[1].root(of: scope))
-            #expect(try stores[0].liveCount(in: scope) == stores[1].liveCount(in: scope))
-            #expect(try stores[0].knownCounts()[scope] == stores[1].knownCounts()[scope])
+            #expect(
+                try stores[0].reader.liveCount(in: scope) == stores[1].reader.liveCount(in: scope))
+            #expect(
+                try stores[0].reader.knownCounts()[scope] == stores[1].reader.knownCounts()[scope])
         }
         for key in ["k0", "k1", "k2", "k3"] {
             #expect(try stores[0].values(prices, key) == stores[1].values(prices, key))
@@ -221,10 +231,11 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         var sizes: [Int] = []
         for rounds in [24, 12] {
             for _ in 0..<rounds {
-                _ = try await store.write(WriteRequest(scope: Scope("menu@all")!, writes: writes))
-                store.settle()
+                _ = try await store.writer.write(
+                    WriteRequest(scope: Scope("menu@all")!, writes: writes))
+                store.writer.settle()
             }
-            sizes.append(try store.diskBytes())
+            sizes.append(try store.reader.diskBytes())
         }
         #expect(sizes[1] < UndoClass.own.room.bytes)
         #expect(sizes[1] < sizes[0] + sizes[0] / 10)
@@ -240,7 +251,9 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let (importer, editor) = (
             PeerWriter(mesh.identity("importer")), PeerWriter(mesh.identity("editor"))
         )
-        for one in [importer, editor] { try store.certificates.add(one.identity.certificate) }
+        for one in [importer, editor] {
+            try store.reader.certificates.add(one.identity.certificate)
+        }
         let bulk = try (1...1000).map { try importer.record("k\($0)") }
         #expect(try await store.take(importer.message(prices, bulk)).stored == 1000)
         let before = records.commitsWritten

@@ -32,11 +32,11 @@ private let prices = Scope("prices@site/s1")!
     private func run(_ price: String) async throws -> (store: Store, life: Life) {
         let machine = try #require(RuntimeFolder(folder))
         let store = try mesh.store(identity, machine: machine)
-        if try store.policies.current(of: "prices") == nil {
+        if try store.reader.policies.current(of: "prices") == nil {
             #expect(try await store.reconcile(with: centre) != nil)
         }
         try await store.put(prices, "tea", price)
-        return (store, store.author.life)
+        return (store, store.reader.author.life)
     }
 
     private func copy(_ from: String, to: String) throws {
@@ -52,8 +52,8 @@ private let prices = Scope("prices@site/s1")!
     {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let (store, life) = try await run("1")
-        store.beat(at: store.milliseconds)
-        store.beat(at: store.milliseconds.advanced(by: step))
+        store.beat(at: store.reader.milliseconds)
+        store.beat(at: store.reader.milliseconds.advanced(by: step))
         store.close()
         #expect(try await (run("2").life == life) == goesOn)
     }
@@ -69,7 +69,7 @@ private let prices = Scope("prices@site/s1")!
         }
         #expect(lives.count == 1)
         #expect(try centre.values(prices, "tea") == ["5"])
-        #expect(try centre.consult { try $0.logs(of: prices) }.count == 1)
+        #expect(try centre.reader.consult { try $0.logs(of: prices) }.count == 1)
     }
 
     @Test func `begins a new generation after a disk restore or a power loss`() async throws {

@@ -30,7 +30,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
 
     private func open(memory: StoredStart? = nil) async throws -> Store {
         let store = try mesh.store(identity, memory: memory)
-        if try store.policies.current(of: "prices") == nil {
+        if try store.reader.policies.current(of: "prices") == nil {
             #expect(try await store.reconcile(with: centre) != nil)
         }
         return store
@@ -98,12 +98,12 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
     @Test func `begins a new writer generation that inherits the previous log`() async throws {
         var till = try await open()
         try await till.put(prices, "a", "1")
-        let first = till.author.life
+        let first = till.reader.author.life
         till.close()
         till = try await open()
-        #expect(till.author.life != first)
+        #expect(till.reader.author.life != first)
         try await till.put(prices, "a", "2")
-        let log = LogName(scope: prices, author: till.author)
+        let log = LogName(scope: prices, author: till.reader.author)
         let begins = try till.everything(of: prices).first { $0.log == log }?.commits.first
         #expect(begins?.header.first == 1)
         #expect(begins?.header.inherits == [Inheritance(life: first, through: 1)])
@@ -114,7 +114,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         var till = try await open()
         for order in ["1", "2"] {
             try await till.put(orders, order, "sold")
-            let log = LogName(scope: orders, author: till.author)
+            let log = LogName(scope: orders, author: till.reader.author)
             let begins = try till.everything(of: orders).first { $0.log == log }?.commits.first
             #expect(begins?.header.first == 1)
             #expect(begins?.header.inherits == [])
@@ -172,7 +172,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
 
     @Test func `loses nothing if a clock jump reveals the memory snapshot`() async throws {
         let till = try await reverted()
-        till.beat(at: till.milliseconds - 60_000)
+        till.beat(at: till.reader.milliseconds - 60_000)
         try await till.put(prices, "tea", "after")
         #expect(try await till.reconcile(with: centre) != nil)
         for store in [till, centre] {
@@ -207,11 +207,11 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         isSetBack: Bool
     ) async throws {
         let till = try await open()
-        let epoch = till.epoch
-        till.correctClock(by: isSetBack ? 60_000 : -60_000)
+        let epoch = till.reader.epoch
+        till.writer.correctClock(by: isSetBack ? 60_000 : -60_000)
         till.beat(at: 0)
         try await till.put(prices, "tea", "1")
-        #expect((till.epoch != epoch) == isSetBack)
+        #expect((till.reader.epoch != epoch) == isSetBack)
     }
 
     @Test func `loses no write while a copy of it runs too`() async throws {
@@ -237,6 +237,6 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         for store in [till, copy, centre] {
             #expect(Set(try store.values(prices, "x")) == ["till 4", "copy 4"])
         }
-        #expect(till.author != copy.author)
+        #expect(till.reader.author != copy.reader.author)
     }
 }

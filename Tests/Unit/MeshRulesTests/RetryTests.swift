@@ -36,7 +36,7 @@ private struct Shop {
         servers = try ["a", "b", "c"].map { [clock] name in
             try mesh.store(
                 mesh.identity(name), clock: { clock.milliseconds.load(ordering: .relaxed) })
-        }.sorted { $0.author.node < $1.author.node }
+        }.sorted { $0.reader.author.node < $1.reader.author.node }
         try await heal()
     }
 
@@ -46,7 +46,7 @@ private struct Shop {
         _ effect: Write.Effect, to server: Int, key: String?, in scope: Scope = carts
     ) async throws -> [Receipt] {
         clock.milliseconds.add(1, ordering: .relaxed)
-        return try await servers[server].write(
+        return try await servers[server].writer.write(
             WriteRequest(
                 scope: scope, writes: [Write(effect, try RecordKey("t"))],
                 idempotency: key.map { ($0, Blake2b.hash(Array("\(effect)".utf8))) }))
@@ -73,7 +73,7 @@ private struct Shop {
     ) async throws {
         try await heal()
         for store in servers + [centre] {
-            let state = try #require(try store.get(RecordKey("t"), in: scope))
+            let state = try #require(try store.reader.get(RecordKey("t"), in: scope))
             let shown = state.versions.filter { $0.record.kind == .put }
                 .map { String(decoding: $0.record.body, as: UTF8.self) }
             #expect(shown == values, sourceLocation: location)
@@ -204,10 +204,10 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
     @Test func `counts once when the neighbour stops listing it during a catch-up`() async throws {
         var shop = try await Shop()
         for server in 0..<2 { try await shop.sell(["both"], at: server) }
-        let identity = shop.servers[1].identity
+        let identity = shop.servers[1].reader.identity
         shop.servers[1].close()
         shop.servers[1] = try shop.mesh.store(identity, clock: { 1_700_000_001_000 })
-        shop.servers[1].accessScopes.start(isNewOrRestored: true, isEmpty: false)
+        shop.servers[1].reader.accessScopes.start(isNewOrRestored: true, isEmpty: false)
         try await shop.sell(keys("own", 64), at: 0)
         try await shop.sync(0, 1)
         #expect(try shop.servers[1].text(stock, "t") == #"{"value":-65}"#)
@@ -216,9 +216,9 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         try await shop.sell(keys("more", 64) + keys("last", 64), at: 0)
         for _ in 0..<2 { try await shop.sync(0, 1) }
         #expect(try shop.servers[1].text(stock, "t") == #"{"value":-194}"#)
-        shop.servers[1].accessScopes.finish()
-        shop.servers[1].retries.reconcileDeferred()
-        shop.servers[1].settle()
+        shop.servers[1].reader.accessScopes.finish()
+        shop.servers[1].writer.retries.reconcileDeferred()
+        shop.servers[1].writer.settle()
         #expect(try shop.servers[1].text(stock, "t") == #"{"value":-193}"#)
         try await shop.expect([#"{"value":-193}"#], in: stock)
     }
@@ -256,13 +256,13 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         }
         #expect(try shop.servers[0].text(stock, "t") == #"{"value":-142}"#)
         for server in restarts ? [0, 1] : [] {
-            let identity = shop.servers[server].identity
+            let identity = shop.servers[server].reader.identity
             shop.servers[server].close()
             shop.servers[server] = try shop.mesh.store(identity, clock: { 1_700_000_001_000 })
         }
         try await shop.expect([#"{"value":-141}"#], in: stock)
-        #expect(shop.servers.allSatisfy { $0.retries.historyGaps.isEmpty })
-        #expect(shop.servers.allSatisfy { $0.statistics.counts.retriesUnverified == 0 })
+        #expect(shop.servers.allSatisfy { $0.reader.historyGaps.isEmpty })
+        #expect(shop.servers.allSatisfy { $0.reader.statistics.counts.retriesUnverified == 0 })
     }
 
     @Test func `is not searched for in history gaps that a restored backup contains`() async throws
@@ -274,12 +274,12 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         for server in [0, 1, 0] {
             #expect(try await shop.centre.reconcile(with: shop.servers[server]) != nil)
         }
-        #expect(shop.servers[1].retries.historyGaps.count == 1)
-        let identity = shop.servers[1].identity
+        #expect(shop.servers[1].reader.historyGaps.count == 1)
+        let identity = shop.servers[1].reader.identity
         shop.servers[1].close()
         try SQLiteRestore.endWriterGeneration(shop.mesh.path(identity))
         shop.servers[1] = try shop.mesh.store(identity, clock: { 1_700_000_001_000 })
-        #expect(shop.servers[1].retries.historyGaps.isEmpty)
+        #expect(shop.servers[1].reader.historyGaps.isEmpty)
     }
 
     @Test(arguments: [carts, stock])
@@ -291,14 +291,14 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         try await shop.send(effect, to: 0, key: "a", in: scope)
         try await shop.send(effect, to: 1, key: "b", in: scope)
         // As if server 1 had taken a full window of requests meanwhile.
-        let identity = shop.servers[1].identity
+        let identity = shop.servers[1].reader.identity
         shop.servers[1].close()
         try shop.mesh.rot(
             identity, "UPDATE idempotency SET number = number + 250000 WHERE number > 0")
         shop.servers[1] = try shop.mesh.store(identity, clock: { 1_700_000_001_000 })
         try await shop.sync(0, 1)
-        #expect(shop.servers[1].statistics.counts.retriesUnverified == 1)
-        #expect(shop.servers[0].statistics.counts.retriesUnverified == 0)
+        #expect(shop.servers[1].reader.statistics.counts.retriesUnverified == 1)
+        #expect(shop.servers[0].reader.statistics.counts.retriesUnverified == 0)
     }
 
     @Test func `counts again when the server that kept it is revoked`() async throws {
@@ -306,12 +306,12 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         try await shop.sell(["both"], at: 0)
         try await shop.sell(["both"] + keys("own", 70), at: 1)
         try await shop.sync(0, 1)
-        #expect(shop.servers[1].statistics.counts.retriesReconciled == 1)
+        #expect(shop.servers[1].reader.statistics.counts.retriesReconciled == 1)
         let revocation = Revocation(
-            of: shop.servers[0].author.node, created: 1, reason: "", cuts: [],
+            of: shop.servers[0].reader.author.node, created: 1, reason: "", cuts: [],
             key: shop.mesh.revoke, mesh: shop.mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            shop.servers[1].revocations.add(revocation) { continuation.resume(with: $0) }
+            shop.servers[1].writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
         #expect(try shop.servers[1].text(stock, "t") == #"{"value":-71}"#)
     }

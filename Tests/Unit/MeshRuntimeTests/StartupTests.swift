@@ -33,13 +33,13 @@ import Testing
         let store = try mesh.store(own)
         defer { store.close() }
         let neighbour = mesh.identity("neighbour").certificate
-        try store.certificates.add(neighbour)
-        try store.peers.remember(neighbour.node, at: "10.0.0.2:7374")
+        try store.reader.certificates.add(neighbour)
+        try store.reader.peers.remember(neighbour.node, at: "10.0.0.2:7374")
         let revocation = Revocation(
             of: stolen.node, created: 1_700_000_000_000, reason: "stolen", cuts: [],
             serials: [stolen.ticket.serial], key: mesh.revoke, mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            store.revocations.add(revocation) { continuation.resume(with: $0) }
+            store.writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
         let centre = try await mesh.centre(["orders": .orders])
         defer { centre.close() }
@@ -65,7 +65,7 @@ import Testing
                 notes: FailingNotes(base: notes, fault: fault), identity: own, lock: nil,
                 wallMilliseconds: { 1_700_000_000_000 })
             defer { store.close() }
-            var observers = Store.Observers()
+            var observers = StoreObservers()
             observers.operationFailed = { operation, _ in reported.withLock { $0.append(operation) }
             }
             try NodeRuntime(store: store, scheduler: scheduler, marker: MemoryMarker()).start(

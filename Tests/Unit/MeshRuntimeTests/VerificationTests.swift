@@ -26,7 +26,7 @@ import Testing
         mesh = try TestMesh()
         store = try await mesh.centre(["orders": .orders])
         peer = PeerWriter(mesh.identity("peer"))
-        try store.certificates.add(peer.identity.certificate)
+        try store.reader.certificates.add(peer.identity.certificate)
     }
 
     private func chain(of count: UInt64, forging forged: UInt64? = nil) throws -> [Commit] {
@@ -42,14 +42,14 @@ import Testing
     }
 
     private func ingest(_ runs: [[Commit]]) -> [Result] {
-        let queue = StoreRequestQueue(store: store, scheduler: scheduler)
+        let queue = StoreRequestQueue(writer: store.writer, scheduler: scheduler)
         for run in runs {
             let ticket = IngestTicket(received: ReceivedCommits(peer.run(run)), byteCount: 1)
             queue.ingest(ticket, from: LinkID(1))
         }
         while let work = scheduler.work.withLock({ $0.popLast() }) {
             work()
-            store.settle()
+            store.writer.settle()
         }
         return scheduler.inputs.withLock { $0 }.compactMap { input -> Result? in
             guard case .ingested(_, let ticket, let outcome) = input else { return nil }
@@ -69,7 +69,7 @@ import Testing
     @Test func `finds a forgery in the middle of a chain`() throws {
         let results: [Result] = ingest([try chain(of: 3, forging: 2)])
         #expect(results.first?.outcome.refusal == .badSignature)
-        #expect(try store.liveCount(in: orders) == 0)
+        #expect(try store.reader.liveCount(in: orders) == 0)
     }
 
     @Test func `leaves to the writer what it has mistaken for a duplicate`() throws {

@@ -34,7 +34,7 @@ private struct RevocationRows: TrustRows {
                 key: mesh.enrol, mesh: mesh.root.meshID)
             return Write(.put, try RecordKey("\(change.id)"), body: change.encoded)
         }
-        _ = try await store.write(WriteRequest(scope: FleetChange.scope, writes: writes))
+        _ = try await store.writer.write(WriteRequest(scope: FleetChange.scope, writes: writes))
     }
 
     private func revoke(_ number: UInt8, at store: Store) async throws {
@@ -42,12 +42,12 @@ private struct RevocationRows: TrustRows {
             of: TestMesh.bytes(number, 1), created: 1, reason: "", cuts: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            store.revocations.add(revocation) { continuation.resume(with: $0) }
+            store.writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
     }
 
     private func revoked(at store: Store) throws -> [UInt8] {
-        let logs: RevokedLogs = try store.read { try $0.facts(Needs()).revoked }
+        let logs: RevokedLogs = try store.reader.read { try $0.facts(Needs()).revoked }
         return (0..<9).filter { logs.contains(TestMesh.bytes($0, 1) as NodeID) }
     }
 
@@ -58,10 +58,10 @@ private struct RevocationRows: TrustRows {
             records: records, notes: SQLiteNotes(path: mesh.path(identity)), identity: identity,
             lock: nil, wallMilliseconds: { 1_700_000_000_000 })
         defer { store.close() }
-        let republisher = Republisher(store: store)
+        let republisher = Republisher(writer: store.writer)
         var totals: [Int] = []
         func finishStep(atSecond second: Int64) {
-            store.settle()
+            store.writer.settle()
             republisher.nextPass(now: Instant(nanoseconds: second * 1_000_000_000))?()
             totals.append(records.keyReadCount)
         }
@@ -75,7 +75,7 @@ private struct RevocationRows: TrustRows {
         try await revoke(1, at: store)
         finishStep(atSecond: 3)
         finishStep(atSecond: 3600)
-        #expect(store.fleet.state.changes.count == count + 71)
+        #expect(store.reader.fleet.state.changes.count == count + 71)
         return zip(totals.dropFirst(), totals).map { $0 - $1 }
     }
 
@@ -90,12 +90,12 @@ private struct RevocationRows: TrustRows {
         let store = try mesh.store(mesh.identity("a"))
         defer { store.close() }
         let sizes = Mutex<[Int]>([])
-        var observers = Store.Observers()
+        var observers = StoreObservers()
         observers.fleetChanged = { state in sizes.withLock { $0.append(state.changes.count) } }
         store.observe(observers)
         try await add(0..<5, at: store)
         try await add(5..<6, at: store)
-        store.settle()
+        store.writer.settle()
         #expect(sizes.withLock { $0 } == [5, 1])
     }
 
@@ -115,7 +115,7 @@ private struct RevocationRows: TrustRows {
         let store = try mesh.store(identity)
         defer { store.close() }
         try await revoke(1, at: store)
-        store.settle()
+        store.writer.settle()
         // A store that read the table again would forget the first revocation.
         try mesh.rot(identity, "DELETE FROM revocation")
         try await revoke(2, at: store)
@@ -140,9 +140,9 @@ private struct RevocationRows: TrustRows {
         let store = try mesh.store(identity)
         defer { store.close() }
         try await revoke(1, at: store)
-        store.settle()
-        #expect(try store.revocations.all().count == 1)
+        store.writer.settle()
+        #expect(try store.reader.allRevocations().count == 1)
         try mesh.rot(identity, "UPDATE revocation SET bytes = zeroblob(length(bytes))")
-        #expect(try store.revocations.all().isEmpty)
+        #expect(try store.reader.allRevocations().isEmpty)
     }
 }

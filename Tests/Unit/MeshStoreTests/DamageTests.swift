@@ -46,12 +46,12 @@ private let prices = Scope("prices@site/s1")!
         )
         let opened = try mesh.store(identity)
         try opened.scrubAll()
-        #expect(opened.statistics.counts.damaged == 1)
+        #expect(opened.reader.statistics.counts.damaged == 1)
         #expect(try opened.text(menu, "k7") == nil)
-        #expect(try opened.damageCount() == 1)
+        #expect(try opened.reader.damageCount() == 1)
         #expect(try await opened.reconcile(with: centre) != nil)
         #expect(try opened.text(menu, "k7") == "value 7")
-        #expect(try opened.damageCount() == 0)
+        #expect(try opened.reader.damageCount() == 0)
         #expect(try opened.root(of: menu) == centre.root(of: menu))
     }
 
@@ -63,9 +63,9 @@ private let prices = Scope("prices@site/s1")!
         store.close()
         try mesh.rot(identity, "DELETE FROM record WHERE key = 'k'")
         let opened = try mesh.store(identity)
-        let epoch = opened.epoch
+        let epoch = opened.reader.epoch
         try opened.scrubAll()
-        #expect(try opened.damageCount() == 1 && opened.epoch != epoch)
+        #expect(try opened.reader.damageCount() == 1 && opened.reader.epoch != epoch)
     }
 
     @Test(arguments: ["sum = sum + 1", "sum = 0, id = zeroblob(32)", "id = zeroblob(32)"])
@@ -78,8 +78,8 @@ private let prices = Scope("prices@site/s1")!
         try mesh.rot(identity, "UPDATE record SET \(what) WHERE key='k'")
         let opened = try mesh.store(identity)
         #expect(try opened.text(prices, "k") == "v")
-        opened.settle()
-        #expect(opened.statistics.counts.damaged == 1)
+        opened.writer.settle()
+        #expect(opened.reader.statistics.counts.damaged == 1)
         #expect(try opened.text(prices, "k") == "v")
         #expect(try await opened.reconcile(with: centre) != nil)
         #expect(try centre.text(prices, "k") == "v")
@@ -87,12 +87,12 @@ private let prices = Scope("prices@site/s1")!
         #expect(try await opened.reconcile(with: centre) != nil)
         #expect(try centre.values(prices, "k") == ["w"])
         #expect(try opened.root(of: prices) == centre.root(of: prices))
-        #expect(try opened.damageCount() == 0)
+        #expect(try opened.reader.damageCount() == 0)
     }
 
     @Test func `in a digest sends nothing for ever: what rotted is computed anew`() async throws {
         let writes = try (0..<900).map { Write(.put, try RecordKey("k/\($0)"), body: [7]) }
-        _ = try await centre.write(WriteRequest(scope: menu, writes: writes))
+        _ = try await centre.writer.write(WriteRequest(scope: menu, writes: writes))
         let store = try await filled()
         let root = try store.root(of: menu)
         store.close()
@@ -112,9 +112,12 @@ private let prices = Scope("prices@site/s1")!
         store.close()
         try mesh.rot(identity, "UPDATE certificate SET bytes = zeroblob(40)")
         store = try mesh.store(identity)
-        #expect(try store.certificates.all(of: centre.author.node).isEmpty)
-        try store.certificates.add(centre.identity.certificate)
-        #expect(try store.certificates.all(of: centre.author.node) == [centre.identity.certificate])
+        #expect(try store.reader.certificates.all(of: centre.reader.author.node).isEmpty)
+        try store.reader.certificates.add(centre.reader.identity.certificate)
+        #expect(
+            try store.reader.certificates.all(of: centre.reader.author.node) == [
+                centre.reader.identity.certificate
+            ])
         try await centre.put(menu, "k", "v")
         #expect(try await store.reconcile(with: centre) != nil)
         #expect(try store.text(menu, "k") == "v")
@@ -125,13 +128,13 @@ private let prices = Scope("prices@site/s1")!
     {
         var store = try await filled()
         let gone = mesh.identity("gone").certificate
-        try store.certificates.add(gone)
+        try store.reader.certificates.add(gone)
         store.close()
         try mesh.rot(identity, "UPDATE certificate SET bytes = zeroblob(40)")
         store = try mesh.store(identity)
-        #expect(try store.certificates.all(of: gone.node).isEmpty)
+        #expect(try store.reader.certificates.all(of: gone.node).isEmpty)
         try store.scrubAll()
-        #expect(try store.certificates.all(of: gone.node) == [gone])
+        #expect(try store.reader.certificates.all(of: gone.node) == [gone])
     }
 
     @Test func `of a commit that nobody else has yet is mended from the end of its log`()
@@ -147,7 +150,7 @@ private let prices = Scope("prices@site/s1")!
         // A read finds that no commit holds it; the scrub finds that the end of the log does.
         #expect(try opened.text(prices, "a") == "only here")
         try opened.scrubAll()
-        #expect(try opened.damageCount() == 0)
+        #expect(try opened.reader.damageCount() == 0)
         #expect(try await opened.reconcile(with: centre) != nil)
         #expect(try centre.text(prices, "a") == "only here")
     }
@@ -167,8 +170,8 @@ private let prices = Scope("prices@site/s1")!
             """)
         let opened = try mesh.store(identity)
         try opened.scrubAll()
-        #expect(opened.statistics.counts.signedAgain == 2)
-        #expect(try opened.damageCount() == 0)
+        #expect(opened.reader.statistics.counts.signedAgain == 2)
+        #expect(try opened.reader.damageCount() == 0)
         #expect(try await opened.reconcile(with: centre) != nil)
         for index in 1...6 {
             #expect(try centre.text(prices, "k\(index)") == "only here \(index)")
@@ -207,7 +210,7 @@ private let prices = Scope("prices@site/s1")!
             #expect(throws: StoreError.self) { try broken.store.scrubAll() }
         } else {
             _ = try? await broken.store.reconcile(with: centre)
-            broken.store.settle()
+            broken.store.writer.settle()
         }
         #expect(broken.needsRestart)
         broken.store.close()
@@ -231,7 +234,7 @@ private let prices = Scope("prices@site/s1")!
         try opened.scrubAll()
         // The one that wrote it all is lost; only what has rotted holds its logs.
         let late = try mesh.store(mesh.identity("late", site: "s2"))
-        for one in try opened.certificates.all() { try late.certificates.add(one) }
+        for one in try opened.reader.certificates.all() { try late.reader.certificates.add(one) }
         for _ in 0..<3 { _ = try await late.reconcile(with: opened) }
         #expect(try late.text(menu, "k1") == "newer")
         for index in 2...3 { #expect(try late.text(menu, "k\(index)") == "v\(index)") }
@@ -241,7 +244,7 @@ private let prices = Scope("prices@site/s1")!
     {
         let store = try await filled()
         let writer = PeerWriter(mesh.identity("till"))
-        try store.certificates.add(writer.identity.certificate)
+        try store.reader.certificates.add(writer.identity.certificate)
         var (commits, previous): ([Commit], Digest?) = ([], nil)
         for place in 1...UInt64(600) {
             let record = try writer.record("k\(place)")
@@ -256,7 +259,7 @@ private let prices = Scope("prices@site/s1")!
         var request: StreamRequest? = .tail(prices, writer.author, after: 0)
         var sent: Set<String> = []
         while let next = request {
-            let chunk = try store.streams.next(next)
+            let chunk = try store.reader.streams.next(next)
             for record in chunk.messages.flatMap(\.commits).flatMap(\.records) {
                 sent.insert(try Record(decoding: record).key.description)
             }
@@ -294,28 +297,28 @@ private let prices = Scope("prices@site/s1")!
     ) async throws {
         let store = try await filled()
         let writes = try (10..<50).map { Write(.put, try RecordKey("k\($0)"), body: [7]) }
-        _ = try await store.write(WriteRequest(scope: prices, writes: writes))
+        _ = try await store.writer.write(WriteRequest(scope: prices, writes: writes))
         store.close()
         // As many as stand in one page of the disk.
         try mesh.rot(identity, "\(what) WHERE key BETWEEN 'k20' AND 'k39'")
         let opened = try mesh.store(identity)
         try opened.scrubAll()
         #expect(try await opened.reconcile(with: centre) != nil)
-        #expect(try centre.liveCount(in: prices) == 20)
+        #expect(try centre.reader.liveCount(in: prices) == 20)
         #expect(try centre.root(of: prices) == opened.root(of: prices))
     }
 
     @Test func `beside a record that proves itself is mended where it is`() async throws {
         let writes = try (0..<20).map { Write(.put, try RecordKey("k\($0)"), body: [7]) }
-        _ = try await centre.write(WriteRequest(scope: menu, writes: writes))
+        _ = try await centre.writer.write(WriteRequest(scope: menu, writes: writes))
         let root = try centre.root(of: menu)
         centre.close()
-        try mesh.rot(centre.identity, "UPDATE record SET id = zeroblob(32) WHERE key='k7'")
-        let opened = try mesh.store(centre.identity)
+        try mesh.rot(centre.reader.identity, "UPDATE record SET id = zeroblob(32) WHERE key='k7'")
+        let opened = try mesh.store(centre.reader.identity)
         try opened.scrubAll()
-        #expect(try opened.damageCount() == 0)
+        #expect(try opened.reader.damageCount() == 0)
         #expect(try opened.root(of: menu) == root)
-        #expect(try opened.liveCount(in: menu) == 20)
+        #expect(try opened.reader.liveCount(in: menu) == 20)
     }
 
     @Test(arguments: [
@@ -327,7 +330,7 @@ private let prices = Scope("prices@site/s1")!
     {
         let store = try await filled()
         let batch = try ["a", "b"].map { Write(.put, try RecordKey($0), body: Array("1".utf8)) }
-        _ = try await store.write(WriteRequest(scope: prices, writes: batch))
+        _ = try await store.writer.write(WriteRequest(scope: prices, writes: batch))
         try await store.put(prices, "a", "2")
         let root = try store.root(of: prices)
         store.close()

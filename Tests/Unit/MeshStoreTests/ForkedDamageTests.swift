@@ -73,7 +73,9 @@ private let prices = Scope("prices@site/s1")!
                 prices, [try liar.record("m", "\(draw)"), try liar.record("n")], first: 7)
         }
         for store in stores {
-            for one in [liar, reader] { try store.certificates.add(one.identity.certificate) }
+            for one in [liar, reader] {
+                try store.reader.certificates.add(one.identity.certificate)
+            }
             _ = try await store.take(liar.run([start]))
         }
         _ = try await stores[0].take(liar.run([end], after: 6))

@@ -30,11 +30,11 @@ import Testing
         let server = try await MenuServer()
         defer { server.store.close() }
         try await freePages(22, in: server)
-        let before = try server.store.diskBytes()
+        let before = try server.store.reader.diskBytes()
         try server.storage.maintain(isIdle: false)
-        #expect(try (before - server.store.diskBytes()) / Self.mebibyte == 4)
+        #expect(try (before - server.store.reader.diskBytes()) / Self.mebibyte == 4)
         for _ in 0..<3 { try server.storage.maintain(isIdle: false) }
-        #expect(try server.store.diskBytes() > 15 * Self.mebibyte)
+        #expect(try server.store.reader.diskBytes() > 15 * Self.mebibyte)
         for _ in 0..<2 { try server.storage.maintain(isIdle: true) }
         #expect(try fileSize(server) < Self.mebibyte && fileSize(server, "-wal") == 0)
         #expect(try server.listed().count == 200 && server.storage.corruption == nil)
@@ -61,7 +61,7 @@ import Testing
         let rebuilt = try server.mesh.recovering(server.identity, at: copy) { _ in isRebuilt = true
         }
         defer { rebuilt.store.close() }
-        #expect(try isRebuilt && rebuilt.store.liveCount(in: server.scope) == 0)
+        #expect(try isRebuilt && rebuilt.store.reader.liveCount(in: server.scope) == 0)
     }
 
     @Test(arguments: [
@@ -121,14 +121,14 @@ import Testing
         let (store, other) = (server.store, Scope("other@all")!)
         try await store.put(other, "soup", "leek")
         _ = try store.text(other, "soup")
-        _ = store.cachedPage("", in: other) { [1] }
+        _ = store.reader.cachedPage("", in: other) { [1] }
 
         try await server.write(.put, 0..<200)
         #expect(try store.text(server.scope, MenuServer.key(0)) != nil)
         try server.remove([1])
-        #expect(try store.liveCount(in: server.scope) == 199)
+        #expect(try store.reader.liveCount(in: server.scope) == 199)
         #expect(try CacheOnly.attempt { try store.text(other, "soup") } == "leek")
-        #expect(store.cachedPage("", in: other) { [2] } == [1])
+        #expect(store.reader.cachedPage("", in: other) { [2] } == [1])
         #expect(try CacheOnly.attempt { try store.text(server.scope, MenuServer.key(0)) } == nil)
     }
 
@@ -137,11 +137,12 @@ import Testing
         defer { server.store.close() }
         let (store, other) = (server.store, Scope("other@all")!)
         try await server.write(.put, [0])
-        let cursor = Bookmark(position: store.lastPosition, checkpoint: nil)
-        _ = store.cachedPage("", in: other) { [1] }
+        let cursor = Bookmark(position: store.reader.lastPosition, checkpoint: nil)
+        _ = store.reader.cachedPage("", in: other) { [1] }
         try server.remove([1])
-        #expect(store.cachedPage("", in: other) { [2] } == [1])
-        #expect(try store.bookmarks.resume(cursor, of: store.epoch) { _ in true } == nil)
-        #expect(store.cachedPage("", in: other) { [2] } == [2])
+        #expect(store.reader.cachedPage("", in: other) { [2] } == [1])
+        #expect(
+            try store.reader.bookmarks.resume(cursor, of: store.reader.epoch) { _ in true } == nil)
+        #expect(store.reader.cachedPage("", in: other) { [2] } == [2])
     }
 }

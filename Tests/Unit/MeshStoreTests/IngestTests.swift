@@ -23,12 +23,13 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let store = try mesh.store(mesh.identity("receiver"))
         #expect(try await store.reconcile(with: centre) != nil)
         let writer = PeerWriter(mesh.identity("writer"))
-        try store.certificates.add(writer.identity.certificate)
+        try store.reader.certificates.add(writer.identity.certificate)
         return (mesh, store, writer)
     }
 
     private func judge(_ store: Store, _ message: CommitsMessage) async throws -> IngestOutcome {
-        try #require(try await store.ingest([try CommitsMessage(decoding: message.encoded)]).first)
+        try #require(
+            try await store.writer.ingest([try CommitsMessage(decoding: message.encoded)]).first)
     }
 
     @Test func `is stored when its author may write it, and a second time changes nothing`()
@@ -46,7 +47,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let (_, store, writer) = try await scene()
         let message = writer.message(orders, [try writer.record("a")], key: TestMesh.key(99, 9))
         #expect(try await judge(store, message).refusal == .badSignature)
-        #expect(try store.liveCount(in: orders) == 0)
+        #expect(try store.reader.liveCount(in: orders) == 0)
     }
 
     @Test func `is refused when signed for another mesh`() async throws {
@@ -62,7 +63,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             var changed = bytes
             changed[index] ^= 0x10
             guard let message = try? CommitsMessage(decoding: changed) else { continue }
-            let outcome = try #require(try await store.ingest([message]).first)
+            let outcome = try #require(try await store.writer.ingest([message]).first)
             #expect(
                 outcome.refusal != nil || outcome.stored == 0 || outcome.hasGap, "byte \(index)")
             #expect(try store.text(orders, "a") == nil || outcome.hasGap, "byte \(index)")
@@ -72,7 +73,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     @Test func `is refused outside the author's grant`() async throws {
         let (mesh, store, _) = try await scene()
         let stranger = PeerWriter(mesh.identity("stranger", site: "s10"))
-        try store.certificates.add(stranger.identity.certificate)
+        try store.reader.certificates.add(stranger.identity.certificate)
         let message = stranger.message(orders, [try stranger.record("a")])
         #expect(try await judge(store, message).refusal == .notGranted)
     }
@@ -103,14 +104,14 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let outcome = try await judge(store, third)
         #expect(outcome.hasGap)
         #expect(outcome.stored == 0)
-        #expect(try store.liveCount(in: orders) == 0)
-        #expect(try store.consult { try $0.logs(of: orders) }.isEmpty)
+        #expect(try store.reader.liveCount(in: orders) == 0)
+        #expect(try store.reader.consult { try $0.logs(of: orders) }.isEmpty)
         let second = writer.message(
             orders, [try writer.record("b")], first: 2,
-            previous: first.commits[0].header.id(in: store.identity.root.meshID))
+            previous: first.commits[0].header.id(in: store.reader.identity.root.meshID))
         for message in [first, second, third] { _ = try await judge(store, message) }
-        #expect(try store.consult { try $0.logs(of: orders) }.first?.frontier == 3)
-        #expect(try store.liveCount(in: orders) == 3)
+        #expect(try store.reader.consult { try $0.logs(of: orders) }.first?.frontier == 3)
+        #expect(try store.reader.liveCount(in: orders) == 3)
     }
 
     @Test
@@ -126,9 +127,9 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
                 _ = try await judge(store, message)
                 _ = try await judge(store, writer.fill(message.commits))
             }
-            #expect(try store.logs.forkedAuthors() == [writer.author])
-            #expect(store.statistics.counts.forks > 0)
-            #expect(try store.liveCount(in: prices) == 1)
+            #expect(try store.reader.logs.forkedAuthors() == [writer.author])
+            #expect(store.reader.statistics.counts.forks > 0)
+            #expect(try store.reader.liveCount(in: prices) == 1)
             roots.insert(try store.root(of: prices))
         }
         #expect(roots.count == 1)
@@ -147,7 +148,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let writer = PeerWriter(mesh.identity("writer"))
         for store in [one, two] {
             #expect(try await store.reconcile(with: centre) != nil)
-            try store.certificates.add(writer.identity.certificate)
+            try store.reader.certificates.add(writer.identity.certificate)
             _ = try await judge(store, writer.message(prices, [try writer.record("start")]))
         }
         let short = writer.message(prices, try names.map { try writer.record($0) }, first: 2)
@@ -156,12 +157,12 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         _ = try await judge(two, long)
         for _ in 0..<4 { _ = try await one.reconcile(with: two) }
         #expect(try one.root(of: prices) == two.root(of: prices))
-        #expect([3, 6].contains(try one.liveCount(in: prices)))
-        #expect(try one.logs.forkedAuthors() == [writer.author])
+        #expect([3, 6].contains(try one.reader.liveCount(in: prices)))
+        #expect(try one.reader.logs.forkedAuthors() == [writer.author])
         // Whoever comes new gets it from either.
         let third = try mesh.store(mesh.identity("third"))
         #expect(try await third.reconcile(with: centre) != nil)
-        try third.certificates.add(writer.identity.certificate)
+        try third.reader.certificates.add(writer.identity.certificate)
         #expect(try await third.reconcile(with: two) != nil)
         #expect(try third.root(of: prices) == one.root(of: prices))
     }
@@ -175,7 +176,9 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         func server(_ name: String) async throws -> Store {
             let store = try mesh.store(mesh.identity(name))
             #expect(try await store.reconcile(with: centre) != nil)
-            for one in [writer, reader] { try store.certificates.add(one.identity.certificate) }
+            for one in [writer, reader] {
+                try store.reader.certificates.add(one.identity.certificate)
+            }
             return store
         }
         let one = try await server("one")
@@ -189,12 +192,13 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         _ = try await judge(
             one, reader.message(prices, [try reader.record("r", "seen", seen: [writer.dot(5)])]))
         _ = try await judge(one, writer.fill(short.commits))
-        #expect(try one.consult { try $0.logs(of: prices) }.map(\.frontier).sorted() == [1, 1])
+        #expect(
+            try one.reader.consult { try $0.logs(of: prices) }.map(\.frontier).sorted() == [1, 1])
         let late = try await server("late")
         for _ in 0..<3 { _ = try await late.reconcile(with: one) }
         #expect(try late.text(prices, "r") == "seen")
         #expect(try late.root(of: prices) == one.root(of: prices))
-        #expect(try late.logs.forkedAuthors() == [writer.author])
+        #expect(try late.reader.logs.forkedAuthors() == [writer.author])
     }
 
     @Test(.enabled(if: runsSlowTests))
@@ -209,10 +213,10 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             let rival = writer.message(prices, [try writer.record("c"), try writer.record("d")])
             let fill = CommitsMessage(
                 scope: prices, author: writer.author, after: 0, through: 0, commits: rival.commits)
-            _ = try await store.ingest([first, next, fill])
+            _ = try await store.writer.ingest([first, next, fill])
             // What is there can be shown to a peer, which takes it.
             let other = try mesh.store(mesh.identity("other\(seed)"))
-            try other.certificates.add(writer.identity.certificate)
+            try other.reader.certificates.add(writer.identity.certificate)
             #expect(try await other.reconcile(with: store) != nil)
             #expect(try other.root(of: prices) == store.root(of: prices))
         }
@@ -228,7 +232,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test func `that does not chain to what is here fills a place, and both live`() async throws {
         let (_, store, writer) = try await scene()
-        let mesh = store.identity.root.meshID
+        let mesh = store.reader.identity.root.meshID
         let start = writer.commit(prices, [try writer.record("x")])
         let after = start.header.id(in: mesh)
         // Of one history the second commit is not sent, since all of it was superseded.
@@ -236,11 +240,11 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let third = writer.commit(
             prices, [try writer.record("a", "two")], first: 3, previous: gone.header.id(in: mesh))
         _ = try await judge(store, writer.run([start, third], after: 0))
-        #expect(try store.logs.forkedAuthors().isEmpty)
+        #expect(try store.reader.logs.forkedAuthors().isEmpty)
         let rival = writer.commit(
             prices, [try writer.record("a", "one")], first: 2, previous: after)
         #expect(try await judge(store, writer.fill([rival])).isFork)
-        #expect(try store.logs.forkedAuthors() == [writer.author])
+        #expect(try store.reader.logs.forkedAuthors() == [writer.author])
         #expect(try Set(store.values(prices, "a")) == ["one", "two"])
     }
 
@@ -263,7 +267,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let old = writer.message(prices, [try writer.record("a", "old")])
         let new = writer.message(
             prices, [try writer.record("a", "new")], first: 2,
-            previous: old.commits[0].header.id(in: store.identity.root.meshID))
+            previous: old.commits[0].header.id(in: store.reader.identity.root.meshID))
         // The log comes first without the older record, which then fills its place.
         let first = try #require(old.commits.first)
         let hollow = Commit(
@@ -289,7 +293,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             contentType: "", body: [])
         #expect(try await judge(store, writer.message(prices, [gone])).stored == 1)
         #expect(try store.text(prices, "ghost") == nil)
-        #expect(try store.liveCount(in: prices) == 1)
+        #expect(try store.reader.liveCount(in: prices) == 1)
     }
 
     @Test func `cannot push a frontier past what its author signed`() throws {
@@ -311,11 +315,11 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let store = try mesh.store(identity)
         #expect(try await store.reconcile(with: centre) != nil)
         try await store.put(prices, "a", "1")
-        let before = store.author
+        let before = store.reader.author
         let writer = PeerWriter(identity, life: before.life.value)
         let lost = writer.message(prices, [try writer.record("b", "lost")], first: 2)
         #expect(try await judge(store, lost).stored == 1)
-        #expect(store.author.life != before.life)
+        #expect(store.reader.author.life != before.life)
         #expect(try store.text(prices, "b") == "lost")
     }
 }

@@ -15,7 +15,7 @@ private let orders = Scope("orders@site/s1")!
 extension Store {
     fileprivate func take(_ revocation: Revocation) async throws {
         _ = try await withCheckedThrowingContinuation { continuation in
-            revocations.add(revocation) { continuation.resume(with: $0) }
+            writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
     }
 }
@@ -46,7 +46,7 @@ extension Store {
     /// "tea" was written twice, so that nobody who comes later is sent the first.
     private func theft(knownTo witness: Store) async throws -> Theft {
         let identity = mesh.identity("thief")
-        try witness.certificates.add(identity.certificate)
+        try witness.reader.certificates.add(identity.certificate)
         let writer = PeerWriter(identity)
         var honest: [Commit] = []
         for (index, price) in ["1", "2"].enumerated() {
@@ -58,8 +58,9 @@ extension Store {
         _ = try await witness.take(writer.run(honest))
         let document = Revocation(
             of: writer.author.node, created: 1, reason: "",
-            cuts: try witness.revocations.planCutoffs(of: writer.author.node, before: nil).map(
-                \.cut),
+            cuts: try witness.writer.revocations.planCutoffs(of: writer.author.node, before: nil)
+                .map(
+                    \.cut),
             key: mesh.revoke, mesh: mesh.root.meshID)
         return Theft(writer: writer, honest: honest, document: document)
     }
@@ -83,13 +84,15 @@ extension Store {
         let theft = try await theft(knownTo: one)
         try await one.take(theft.document)
         try await one.put(prices, "soup", "4")
-        try await forge(theft, at: place, over: Dot(author: one.author, sequence: 1), to: one)
+        try await forge(
+            theft, at: place, over: Dot(author: one.reader.author, sequence: 1), to: one)
         #expect(try one.values(prices, "soup") == ["4"])
         #expect(try one.values(prices, "tea") == ["2"])
         // A server that comes later takes the same from it, and no more from the thief.
         let late = try await store("b")
         #expect(try await late.reconcile(with: one) != nil)
-        try await forge(theft, at: place, over: Dot(author: one.author, sequence: 1), to: late)
+        try await forge(
+            theft, at: place, over: Dot(author: one.reader.author, sequence: 1), to: late)
         #expect(try late.values(prices, "soup") == ["4"])
         #expect(try late.root(of: prices) == one.root(of: prices))
     }
@@ -102,7 +105,8 @@ extension Store {
         let theft = try await theft(knownTo: one)
         try await one.put(prices, "soup", "4")
         #expect(try await late.reconcile(with: one) != nil)
-        try await forge(theft, at: place, over: Dot(author: one.author, sequence: 1), to: late)
+        try await forge(
+            theft, at: place, over: Dot(author: one.reader.author, sequence: 1), to: late)
         #expect(try late.text(prices, "soup")?.hasPrefix("forged") == true)
         try await one.take(theft.document)
         #expect(try await late.reconcile(with: one) != nil)
@@ -128,7 +132,7 @@ extension Store {
         }
         #expect(try await two.reconcile(with: one) != nil)
         let node = identity.certificate.node
-        let cuts = try one.revocations.planCutoffs(of: node, before: nil).map(\.cut)
+        let cuts = try one.writer.revocations.planCutoffs(of: node, before: nil).map(\.cut)
         let parts = Revocation.shares(of: cuts, reason: "", most: 2).map { share in
             Revocation(
                 of: node, created: 1, reason: "", span: share.span, cuts: share.cuts,
@@ -142,12 +146,12 @@ extension Store {
         for part in parts.reversed() { try await two.take(part) }
         #expect(try await one.reconcile(with: two) != nil)
         for store in [one, two] {
-            #expect(try store.liveCount(in: orders) == 5)
+            #expect(try store.reader.liveCount(in: orders) == 5)
             #expect(try store.text(orders, "o/6") == nil)
         }
         #expect(try one.root(of: orders) == two.root(of: orders))
         // The lists of all parts were written.
-        #expect(try two.liveCount(in: Inventory.scope(of: orders)) == 5)
+        #expect(try two.reader.liveCount(in: Inventory.scope(of: orders)) == 5)
     }
 
     /// Each start writes in a log of its own, of which nothing lives once the next has written.
@@ -167,7 +171,8 @@ extension Store {
         let node = identity.certificate.node
         let document = Revocation(
             of: node, created: 1, reason: "",
-            cuts: try one.revocations.planCutoffs(of: node, before: since).map(\.cut).filter {
+            cuts: try one.writer.revocations.planCutoffs(of: node, before: since).map(\.cut).filter
+            {
                 $0.through > 0
             },
             key: mesh.revoke, mesh: mesh.root.meshID)
@@ -180,11 +185,11 @@ extension Store {
         let list: [UInt8] = Array(repeating: 7, count: 60_000)
         let scope = Inventory.scope(of: prices)
         let write = Write(.put, Inventory.key(of: Inventory.name(of: list)), body: list)
-        _ = try await thief.write(WriteRequest(scope: scope, writes: [write]))
-        try one.certificates.add(thief.identity.certificate)
-        let outcomes = try await one.ingest(thief.everything(of: scope))
+        _ = try await thief.writer.write(WriteRequest(scope: scope, writes: [write]))
+        try one.reader.certificates.add(thief.reader.identity.certificate)
+        let outcomes = try await one.writer.ingest(thief.everything(of: scope))
         #expect(outcomes.map(\.waits) == [.revocation])
-        #expect(try one.liveCount(in: scope) == 0)
+        #expect(try one.reader.liveCount(in: scope) == 0)
     }
 
     @Test func `is held to its lists, also where several servers are revoked together`()
@@ -193,26 +198,27 @@ extension Store {
         let one = try await store("a")
         let writers = ["x", "y"].map { PeerWriter(mesh.identity($0)) }
         for writer in writers {
-            try one.certificates.add(writer.identity.certificate)
+            try one.reader.certificates.add(writer.identity.certificate)
             let record = try writer.record(writer.identity.certificate.ticket.node)
             _ = try await one.take(writer.message(prices, [record]))
         }
         let documents = try writers.map { writer in
             Revocation(
                 of: writer.author.node, created: 1, reason: "",
-                cuts: try one.revocations.planCutoffs(of: writer.author.node, before: nil).map(
-                    \.cut),
+                cuts: try one.writer.revocations.planCutoffs(of: writer.author.node, before: nil)
+                    .map(
+                        \.cut),
                 key: mesh.revoke, mesh: mesh.root.meshID)
         }
         for document in documents { try await one.take(document) }
-        #expect(try one.liveCount(in: Inventory.scope(of: prices)) == 2)
+        #expect(try one.reader.liveCount(in: Inventory.scope(of: prices)) == 2)
     }
 
     /// A machine that was put back wrote twice: what it is not known to have replaced stays.
     @Test func `hides no value of a server that had been copied before`() async throws {
         let one = try await store("a")
         let identity = mesh.identity("copied")
-        try one.certificates.add(identity.certificate)
+        try one.reader.certificates.add(identity.certificate)
         let writer = PeerWriter(identity)
         func id(_ commit: Commit) -> Digest { commit.header.id(in: mesh.root.meshID) }
         let first = writer.commit(prices, [try writer.record("x")])
@@ -233,7 +239,8 @@ extension Store {
         #expect(try one.values(prices, "k").sorted() == ["a", "b"])
         let document = Revocation(
             of: writer.author.node, created: 1, reason: "",
-            cuts: try one.revocations.planCutoffs(of: writer.author.node, before: nil).map(\.cut),
+            cuts: try one.writer.revocations.planCutoffs(of: writer.author.node, before: nil).map(
+                \.cut),
             key: mesh.revoke, mesh: mesh.root.meshID)
         try await one.take(document)
         let late = try await store("b")

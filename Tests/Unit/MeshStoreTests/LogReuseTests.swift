@@ -19,7 +19,7 @@ extension RecoveringStore {
     private func recycled() async throws -> MenuServer {
         let server = try await MenuServer()
         try await server.write(.put, 0..<20, size: 40_000)
-        try server.store.consult { _ in }
+        try server.store.reader.consult { _ in }
         try server.storage.idle(seconds: 60)
         return server
     }
@@ -27,11 +27,11 @@ extension RecoveringStore {
     @Test func `an order every four seconds costs one write and one sync`() async throws {
         let server = try await recycled()
         defer { server.store.close() }
-        let calls = try #require(server.store.diskCalls)
+        let calls = try #require(server.store.reader.pages?.diskCalls)
         let before: Int = calls.completedWrites
         for number in 100..<110 {
             try await server.write(.put, [number])
-            try server.store.consult { _ in }
+            try server.store.reader.consult { _ in }
             try server.storage.maintain(isIdle: false)
             try server.storage.idle(seconds: 3)
         }
@@ -87,7 +87,7 @@ extension RecoveringStore {
         for step in 0..<4 {
             try await server.write(.put, step * 10..<step * 10 + 30)
             roots.append(try server.store.root(of: server.scope))
-            #expect(try server.store.scrubber.step(after: .beginning).found == 0)
+            #expect(try server.store.reader.scrubber.step(after: .beginning).found == 0)
         }
         #expect(Set(roots).count == 5)
         try server.restart()

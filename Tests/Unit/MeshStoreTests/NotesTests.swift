@@ -99,11 +99,11 @@ import Testing
         let logs = (1...3).map {
             LogName(
                 scope: Scope("orders@site/s1")!,
-                author: Author(node: store.author.node, life: Life($0)))
+                author: Author(node: store.reader.author.node, life: Life($0)))
         }
-        try store.deliveries.save([logs[0]: 1, logs[1]: 2, logs[2]: 3])
-        try store.deliveries.remove([logs[0], logs[2]])
-        #expect(try store.deliveries.all() == [logs[1]: 2])
+        try store.reader.deliveries.save([logs[0]: 1, logs[1]: 2, logs[2]: 3])
+        try store.reader.deliveries.remove([logs[0], logs[2]])
+        #expect(try store.reader.deliveries.all() == [logs[1]: 2])
     }
 
     @Test(.enabled(if: runsSlowTests))

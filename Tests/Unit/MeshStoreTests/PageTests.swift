@@ -21,7 +21,7 @@ import Testing
     init() async throws {
         mesh = try TestMesh()
         let store = try await mesh.centre(["menu": .menu])
-        identity = store.identity
+        identity = store.reader.identity
         for key in Self.keys { try await store.put(menu, "k\(key)", "value \(key)") }
         store.close()
     }
@@ -42,7 +42,7 @@ import Testing
                     let text = try store.text(menu, "k\(key)")
                     #expect(text == "value \(key)")
                 } catch {
-                    #expect(store.rottenPageCount > 0)
+                    #expect(store.reader.pages?.rottenPageCount ?? 0 > 0)
                     failures += 1
                 }
             }

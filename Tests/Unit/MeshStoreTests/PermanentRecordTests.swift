@@ -25,28 +25,28 @@ import Testing
         async throws
     {
         let write = Write(.put, try RecordKey(key), body: body)
-        _ = try await store.write(WriteRequest(scope: scope, writes: [write]))
+        _ = try await store.writer.write(WriteRequest(scope: scope, writes: [write]))
     }
 
     private func revoke(_ server: Store, at store: Store) async throws {
-        let certificate = server.identity.certificate
+        let certificate = server.reader.identity.certificate
         let revocation = Revocation(
             of: certificate.node, created: 1_700_000_000_000, reason: "stolen", cuts: [],
             serials: [certificate.ticket.serial], key: mesh.revoke, mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            store.revocations.add(revocation) { continuation.resume(with: $0) }
+            store.writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
     }
 
     private func republish(_ republisher: Republisher, _ store: Store, atSecond second: Int64 = 0) {
         while let pass = republisher.nextPass(now: Instant(nanoseconds: second * 1_000_000_000)) {
             pass()
-            store.settle()
+            store.writer.settle()
         }
     }
 
     private func copies(at store: Store, site: String) throws -> Int {
-        try store.list(CopyCodec.scope(at: site), prefix: [], after: nil, limit: .max).count
+        try store.reader.list(CopyCodec.scope(at: site), prefix: [], after: nil, limit: .max).count
     }
 
     private func erasure(of scope: Scope, by key: SigningKey) throws -> PermanentRecord {
@@ -68,19 +68,19 @@ import Testing
         try await write(junk.key, junk.encoded, in: tokens, at: thief)
         for one in [honest, junk] { try await write(one.revocationKey, in: tokens, at: thief) }
         _ = try await store.reconcile(with: thief)
-        republish(Republisher(store: store), store)
+        republish(Republisher(writer: store.writer), store)
         try await revoke(thief, at: store)
         #expect(try store.text(tokens, honest.revocationKey) == nil)
         store.close()
 
         store = try mesh.store(identity)
         defer { store.close() }
-        store.permanent.recover()
-        #expect(try store.permanent.revokes(honest, in: tokens))
-        republish(Republisher(store: store), store)
+        store.reader.permanent.recover()
+        #expect(try store.reader.permanent.revokes(honest, in: tokens))
+        republish(Republisher(writer: store.writer), store)
         #expect(try store.text(tokens, honest.revocationKey) == "")
         #expect(try store.text(tokens, junk.revocationKey) == nil)
-        #expect(try store.notes.all(.permanent).count == 1)
+        #expect(try store.reader.notes.all(.permanent).count == 1)
     }
 
     @Test func `keep a drop in force at a site, which sends it upstream only after a wait`()
@@ -93,20 +93,20 @@ import Testing
         let retired = NamespacePolicy(audience: .site, writers: .nobody, merge: .log)
         let drop = try mesh.define(
             "orders", retired, retention: .dropped, created: 1_700_000_000_001)
-        _ = try await thief.write(WriteRequest(scope: NamespacePolicy.scope, writes: [drop]))
+        _ = try await thief.writer.write(WriteRequest(scope: NamespacePolicy.scope, writes: [drop]))
         for peer in [centre, thief] { _ = try await store.reconcile(with: peer) }
         try await revoke(thief, at: store)
 
         await #expect(throws: StoreError.self) { try await store.put(orders, "1", "soup") }
-        let republisher = Republisher(store: store)
+        let republisher = Republisher(writer: store.writer)
         republish(republisher, store)
         republish(republisher, store, atSecond: 9)
         #expect(try copies(at: store, site: "s1") == 0)
         republish(republisher, store, atSecond: 10)
         #expect(try copies(at: store, site: "s1") == 1)
         _ = try await store.reconcile(with: centre)
-        republish(Republisher(store: centre), centre)
-        #expect(try centre.get(drop.key, in: NamespacePolicy.scope)?.versions.count == 2)
+        republish(Republisher(writer: centre.writer), centre)
+        #expect(try centre.reader.get(drop.key, in: NamespacePolicy.scope)?.versions.count == 2)
     }
 
     @Test func `pause retention while the policy with the longer period is lost`() async throws {
@@ -117,38 +117,39 @@ import Testing
             let policy = try mesh.define(
                 "orders", .orders, retention: .period(#require(RetentionPeriod(period))),
                 created: created)
-            _ = try await store.write(WriteRequest(scope: NamespacePolicy.scope, writes: [policy]))
+            _ = try await store.writer.write(
+                WriteRequest(scope: NamespacePolicy.scope, writes: [policy]))
         }
         _ = try await centre.reconcile(with: thief)
         try await revoke(thief, at: centre)
 
-        #expect(try ScopePurge(orders, in: centre) {} == nil)
-        republish(Republisher(store: centre), centre)
-        #expect(try ScopePurge(orders, in: centre) {} != nil)
+        #expect(try ScopePurge(orders, in: centre.writer) {} == nil)
+        republish(Republisher(writer: centre.writer), centre)
+        #expect(try ScopePurge(orders, in: centre.writer) {} != nil)
     }
 
     @Test func `are not taken from a copy without an operator's signature`() async throws {
         let (centre, thief) = (try await mesh.centre([:]), try mesh.store(mesh.identity("a")))
         defer { for one in [centre, thief] { one.close() } }
         let refusals = Mutex(0)
-        var observers = Store.Observers()
+        var observers = StoreObservers()
         observers.operationFailed = { _, _ in refusals.withLock { $0 += 1 } }
         centre.observe(observers)
         let hq = Scope(namespace: AppToken.namespace, audience: .site("hq"))
         let name = KeyName(scope: hq, key: try RecordKey(token("pos").revocationKey))
         let forged = [
             try #require(PermanentRecord(name, body: [])),
-            try erasure(of: orders, by: thief.identity.nodeKey),
+            try erasure(of: orders, by: thief.reader.identity.nodeKey),
         ]
         let status = CopyCodec.scope(at: "s1")
         let writes = try forged.map { try CopyCodec.write(of: RecordCopy($0)) }
-        _ = try await thief.write(WriteRequest(scope: status, writes: writes))
-        let own = "copy/\(centre.identity.certificate.node)/00"
+        _ = try await thief.writer.write(WriteRequest(scope: status, writes: writes))
+        let own = "copy/\(centre.reader.identity.certificate.node)/00"
         try await write(own, forged[0].encoded, in: status, at: thief)
 
         _ = try await centre.reconcile(with: thief)
 
-        #expect(centre.permanentSet.withLock { $0.scopes.isEmpty })
+        #expect(centre.reader.permanentSet.withLock { $0.scopes.isEmpty })
         #expect(refusals.withLock { $0 } == 3)
     }
 
@@ -162,15 +163,17 @@ import Testing
         let (first, second, successor) = (centres[0], centres[1], centres[2])
         let (identity, pos) = (mesh.identity("w", site: "s2"), token("pos"))
         var witness = try mesh.store(identity)
-        for centre in centres { try centre.certificates.add(identity.certificate) }
+        for centre in centres { try centre.reader.certificates.add(identity.certificate) }
         try await write(pos.key, pos.encoded, in: tokens, at: first)
         try await write(pos.revocationKey, in: tokens, at: first)
-        republish(Republisher(store: first), first)
+        republish(Republisher(writer: first.writer), first)
         for peer in [second, witness] {
             _ = try await peer.reconcile(with: first)
-            let (position, republisher) = (peer.lastPosition, Republisher(store: peer))
+            let (position, republisher) = (
+                peer.reader.lastPosition, Republisher(writer: peer.writer)
+            )
             for time: Int64 in [0, 10] { republish(republisher, peer, atSecond: time) }
-            #expect(peer.lastPosition == position)
+            #expect(peer.reader.lastPosition == position)
         }
         for peer in [witness, successor] { try await revoke(first, at: peer) }
         #expect(try copies(at: witness, site: "s2") == 0)
@@ -178,11 +181,11 @@ import Testing
 
         witness = try mesh.store(identity)
         defer { witness.close() }
-        witness.permanent.recover()
-        let republisher = Republisher(store: witness)
+        witness.reader.permanent.recover()
+        let republisher = Republisher(writer: witness.writer)
         for time: Int64 in [0, 10] { republish(republisher, witness, atSecond: time) }
         _ = try await successor.reconcile(with: witness)
-        let atSuccessor = Republisher(store: successor)
+        let atSuccessor = Republisher(writer: successor.writer)
         republish(atSuccessor, successor)
         #expect(try successor.text(tokens, pos.revocationKey) == nil)
         try await write(pos.key, pos.encoded, in: tokens, at: successor)
@@ -216,25 +219,25 @@ import Testing
     @Test func `share one read of the certificates until a server is added`() async throws {
         let centre = try await mesh.centre([:])
         defer { centre.close() }
-        try centre.certificates.add(mesh.identity("a", site: "a").certificate)
+        try centre.reader.certificates.add(mesh.identity("a", site: "a").certificate)
         // A pass takes 64 scopes.
         for site in 0..<130 {
             let scope = Scope(namespace: "orders", audience: .site("s\(site)"))
             let record = try erasure(of: scope, by: mesh.enrol)
-            _ = try await centre.write(
+            _ = try await centre.writer.write(
                 WriteRequest(scope: record.name.scope, writes: [record.write]))
         }
-        let republisher = Republisher(store: centre)
+        let republisher = Republisher(writer: centre.writer)
         func copiesAfterPass() throws -> [Int] {
             republisher.nextPass(now: Instant(nanoseconds: 0))?()
-            centre.settle()
+            centre.writer.settle()
             return try ["a", "b", "c"].map { try copies(at: centre, site: $0) }
         }
         #expect(try copiesAfterPass() == [64, 0, 0])
         // Only a new read of the table would find this certificate.
-        try centre.records.keep(mesh.identity("b", site: "b").certificate)
+        try centre.reader.records.keep(mesh.identity("b", site: "b").certificate)
         #expect(try copiesAfterPass() == [128, 0, 0])
-        try centre.certificates.add(mesh.identity("c", site: "c").certificate)
+        try centre.reader.certificates.add(mesh.identity("c", site: "c").certificate)
         #expect(try copiesAfterPass() == [130, 2, 2])
     }
 
@@ -244,12 +247,12 @@ import Testing
         let sites = ["e", "d", "c", "b", "a"]
         let shops = try sites.map { try mesh.store(mesh.identity($0, site: $0)) }
         defer { for shop in shops { shop.close() } }
-        for shop in shops { try centre.certificates.add(shop.identity.certificate) }
-        let republisher = Republisher(store: centre)
+        for shop in shops { try centre.reader.certificates.add(shop.reader.identity.certificate) }
+        let republisher = Republisher(writer: centre.writer)
         for site in ["hq", "a"] {
             let scope = Scope(namespace: "orders", audience: .site(site))
             let record = try erasure(of: scope, by: mesh.enrol)
-            _ = try await centre.write(
+            _ = try await centre.writer.write(
                 WriteRequest(scope: record.name.scope, writes: [record.write]))
         }
         republish(republisher, centre)
@@ -258,8 +261,8 @@ import Testing
         try await revoke(shops[1], at: centre)
         republish(republisher, centre)
         #expect(try sites.map { try copies(at: centre, site: $0) } == [2, 2, 2, 2, 0])
-        let position = centre.lastPosition
+        let position = centre.reader.lastPosition
         republish(republisher, centre, atSecond: 3600)
-        #expect(centre.lastPosition == position)
+        #expect(centre.reader.lastPosition == position)
     }
 }

@@ -12,18 +12,19 @@ import Testing
     @Test func `is stored only by that generation, and replayed by any`() async throws {
         let (mesh, scope) = (try TestMesh(), Scope("prices@site/s1")!)
         let store = try await mesh.centre(["prices": .prices])
-        let ended = Author(node: store.author.node, life: Life(store.author.life.value ^ 1))
+        let ended = Author(
+            node: store.reader.author.node, life: Life(store.reader.author.life.value ^ 1))
         let put = Write(.put, try RecordKey("a"), contentType: "text/plain", body: [0x31])
         func write(by author: Author) async throws -> Dot? {
             var request = WriteRequest(scope: scope, writes: [put], idempotency: ("k", .zero))
             request.author = author
-            return try await store.write(request).first?.dot
+            return try await store.writer.write(request).first?.dot
         }
 
         await #expect(throws: StoreError.busy) { try await write(by: ended) }
         #expect(try store.values(scope, "a").isEmpty)
-        let dot = try await write(by: store.author)
-        #expect(dot?.author == store.author)
+        let dot = try await write(by: store.reader.author)
+        #expect(dot?.author == store.reader.author)
         #expect(try await write(by: ended) == dot)
     }
 }

@@ -16,7 +16,7 @@ import Testing
         defer { store.close() }
         // This stays open, because closing any descriptor of a file drops the locks of the process.
         let index = try FileHandle(
-            forReadingFrom: URL(filePath: mesh.path(store.identity) + "-shm"))
+            forReadingFrom: URL(filePath: mesh.path(store.reader.identity) + "-shm"))
         func marks() throws -> [UInt32] {
             try index.seek(toOffset: 104)
             let bytes = try #require(try index.read(upToCount: 16))
@@ -26,7 +26,7 @@ import Testing
         for number in 0..<8 {
             let newest = try #require(try marks().max())
             try await store.put(menu, "k\(number)", "value")
-            store.settle()
+            store.writer.settle()
             let after = try marks()
             #expect(after.contains(newest))
             #expect(after.contains { $0 > newest })

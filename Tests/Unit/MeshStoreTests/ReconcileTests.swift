@@ -35,15 +35,15 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try one.root(of: prices) == two.root(of: prices))
         // Written on both sides without knowledge of each other: both live, and both show the same one.
         let key = try RecordKey("p/30")
-        #expect(try one.get(key, in: prices)?.versions.count == 2)
+        #expect(try one.reader.get(key, in: prices)?.versions.count == 2)
         #expect(
-            try one.get(key, in: prices)?.versions.map(\.dot)
-                == two.get(key, in: prices)?.versions.map(\.dot))
+            try one.reader.get(key, in: prices)?.versions.map(\.dot)
+                == two.reader.get(key, in: prices)?.versions.map(\.dot))
         // A write that has seen them resolves them everywhere.
         try await two.put(prices, "p/30", "settled")
         #expect(try await one.reconcile(with: two) != nil)
         #expect(try one.text(prices, "p/30") == "settled")
-        #expect(try one.get(key, in: prices)?.versions.count == 1)
+        #expect(try one.reader.get(key, in: prices)?.versions.count == 1)
     }
 
     @Test func `in step say so in one round trip of few bytes`() async throws {
@@ -63,7 +63,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let site = try mesh.store(mesh.identity("a"))
         try await centre.put(menu, "soup", "hot")
         #expect(try await site.reconcile(with: centre) != nil)
-        _ = try await centre.write(
+        _ = try await centre.writer.write(
             WriteRequest(scope: menu, writes: [Write(.delete, try RecordKey("soup"))]))
         #expect(try site.text(menu, "soup") == "hot")
         #expect(try await site.reconcile(with: centre) != nil)
@@ -79,7 +79,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let identity = mesh.identity("a")
         var site = try mesh.store(identity)
         let writes = try (0..<900).map { Write(.put, try RecordKey("k/\($0)"), body: [1, 2, 3]) }
-        _ = try await centre.write(WriteRequest(scope: menu, writes: writes))
+        _ = try await centre.writer.write(WriteRequest(scope: menu, writes: writes))
         for index in 0..<700 { try await centre.put(menu, "k/\(index)", "again") }
         #expect(try await site.reconcile(with: centre) != nil)
         let root = try centre.root(of: menu)
@@ -89,18 +89,18 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         for (store, places) in [(site, lost.prefix(40)), (centre, lost.suffix(20))] {
             store.close()
             try mesh.rot(
-                store.identity,
+                store.reader.identity,
                 "UPDATE record SET bytes = x'00' WHERE key LIKE 'k/%' AND sequence IN (\(places.joined(separator: ",")))"
             )
         }
-        (site, centre) = (try mesh.store(identity), try mesh.store(centre.identity))
+        (site, centre) = (try mesh.store(identity), try mesh.store(centre.reader.identity))
         try site.scrubAll()
         try centre.scrubAll()
         #expect(try site.root(of: menu) != root)
         #expect(try await site.reconcile(with: centre) != nil)
         #expect(try site.root(of: menu) == root)
         #expect(try centre.root(of: menu) == root)
-        #expect(try site.liveCount(in: menu) == 900)
+        #expect(try site.reader.liveCount(in: menu) == 900)
     }
 
     @Test func `compute one digest however the records came in`() async throws {
@@ -108,17 +108,17 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let centre = try await mesh.centre(all)
         for part in 0..<3 {
             let writes = try (0..<1000).map { Write(.put, try RecordKey("k/\(part)/\($0)")) }
-            _ = try await centre.write(WriteRequest(scope: menu, writes: writes))
+            _ = try await centre.writer.write(WriteRequest(scope: menu, writes: writes))
         }
         let site = try mesh.store(mesh.identity("a"))
-        try site.certificates.add(centre.identity.certificate)
-        _ = try await site.ingest(try centre.everything(of: NamespacePolicy.scope))
+        try site.reader.certificates.add(centre.reader.identity.certificate)
+        _ = try await site.writer.ingest(try centre.everything(of: NamespacePolicy.scope))
         let run = try #require(try centre.everything(of: menu).first)
         #expect(run.commits.count == 3)
         // The later commits come before the first, each compared at once; then each by itself.
         for index in [2, 1, 0, 2, 1, 2] {
             let commit = run.commits[index]
-            let outcome = try await site.ingest([
+            let outcome = try await site.writer.ingest([
                 CommitsMessage(
                     scope: menu, author: run.author, after: commit.header.first - 1,
                     through: commit.header.last, commits: [commit])
@@ -142,7 +142,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let hollow = Commit(
             header: last.header, signature: last.signature, proof: CommitProof(noneOf: last.header),
             records: [])
-        let outcome = try await site.ingest([
+        let outcome = try await site.writer.ingest([
             CommitsMessage(
                 scope: menu, author: message.author, after: 1, through: 2, commits: [hollow])
         ])
@@ -172,7 +172,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
                         try await store.reconcile(with: stores[Int(generator.next() % 3)]) != nil)
                 case 1:
                     let write = Write(.delete, try RecordKey("k\(generator.next() % 9)"))
-                    _ = try await store.write(WriteRequest(scope: prices, writes: [write]))
+                    _ = try await store.writer.write(WriteRequest(scope: prices, writes: [write]))
                 default:
                     try await store.put(
                         prices, "k\(generator.next() % 9)", "\(generator.next() % 99)")

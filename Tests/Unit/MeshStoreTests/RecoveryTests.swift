@@ -26,7 +26,7 @@ import Testing
     init() async throws {
         mesh = try TestMesh()
         let store = try await mesh.centre(["menu": .menu])
-        identity = store.identity
+        identity = store.reader.identity
         for text in ["old", "new"] {
             for key in Self.keys { try await store.put(menu, "k\(key)", text) }
         }
@@ -78,7 +78,8 @@ import Testing
             for _ in 0..<2 { _ = try await storage.store.reconcile(with: peer) }
             #expect(try currentCount(in: storage.store) == Self.keys.count, "offset \(page)")
             #expect(try storage.store.root(of: menu) == peer.root(of: menu), "offset \(page)")
-            #expect(try storage.journal.finishRefill(of: storage.store) == [], "offset \(page)")
+            #expect(
+                try storage.journal.finishRefill(of: storage.store.reader) == [], "offset \(page)")
         }
     }
 
@@ -124,7 +125,7 @@ import Testing
         let running = try mesh.recovering(identity)
         defer { running.store.close() }
         try await running.store.put(menu, "last", "order")
-        running.store.settle()
+        running.store.writer.settle()
         try running.idle(seconds: isCheckpointed ? 900 : 1)
         // The files after a power cut, without the log and its index.
         let (source, copy) = (mesh.path(identity), mesh.directory + "/copy.sqlite")
@@ -136,7 +137,8 @@ import Testing
         let storage = try mesh.recovering(identity, at: copy)
         defer { storage.store.close() }
         #expect(try storage.store.text(menu, "last") == (isCheckpointed ? "order" : nil))
-        #expect(try storage.journal.finishRefill(of: storage.store).isEmpty == isCheckpointed)
+        #expect(
+            try storage.journal.finishRefill(of: storage.store.reader).isEmpty == isCheckpointed)
     }
 
     @Test(arguments: ["arrival INTEGER PRIMARY", "WHERE gone IS", "tableloglog", "tablemetameta"])
@@ -150,9 +152,9 @@ import Testing
     }
 
     @Test func `a certificate whose key column is corrupt is found again`() throws {
-        let certificate = peer.identity.certificate
+        let certificate = peer.reader.identity.certificate
         let store = try mesh.store(identity)
-        try store.certificates.add(certificate)
+        try store.reader.certificates.add(certificate)
         store.close()
         var bytes = try Data(contentsOf: URL(filePath: mesh.path(identity)))
         let key = certificate.node.array + Blake2b.hash(certificate.encoded).array
@@ -160,7 +162,7 @@ import Testing
         let (storage, isRebuilt) = try open(bytes)
         defer { storage.store.close() }
         #expect(isRebuilt)
-        #expect(try storage.store.certificates.all(of: certificate.node).count == 1)
+        #expect(try storage.store.reader.certificates.all(of: certificate.node).count == 1)
     }
 
     /// What a server with no other source receives from `store`.
@@ -180,12 +182,12 @@ import Testing
     @Test func `parity keeps the rest of an unreplicated batch provable`() async throws {
         let author = try mesh.store(identity)
         let writes = try (10..<50).map { Write(.put, try RecordKey("b\($0)"), body: [7]) }
-        _ = try await author.write(WriteRequest(scope: menu, writes: writes))
+        _ = try await author.writer.write(WriteRequest(scope: menu, writes: writes))
         author.close()
         try mesh.execute("DELETE FROM record WHERE key BETWEEN 'b20' AND 'b29'", in: identity)
         let store = try mesh.recovering(identity).store
         let replica = try await replica(of: store)
-        #expect(try replica.liveCount(in: menu) == Self.keys.count + 30)
+        #expect(try replica.reader.liveCount(in: menu) == Self.keys.count + 30)
     }
 
     @Test(.enabled(if: runsSlowTests))

@@ -29,7 +29,7 @@ import Testing
     init() async throws {
         mesh = try TestMesh()
         let store = try await mesh.centre(["menu": .menu])
-        identity = store.identity
+        identity = store.reader.identity
         try await store.put(menu, "soup", "hot")
         store.close()
         try mesh.rot(identity, Self.workload)

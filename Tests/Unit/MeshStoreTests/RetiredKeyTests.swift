@@ -24,7 +24,7 @@ private let prices = Scope("prices@site/s1")!
     init() async throws {
         mesh = try TestMesh()
         let centre = try await mesh.centre(["prices": .prices])
-        self.centre = centre.identity
+        self.centre = centre.reader.identity
         (honest, minted, witness) = (
             mesh.identity("honest"), mesh.identity("minted"), mesh.identity("witness")
         )
@@ -53,8 +53,8 @@ private let prices = Scope("prices@site/s1")!
                     decoding: identity.certificate.encoded, root: root, mayLack: .goodKey),
                 nodeKey: identity.nodeKey, linkKey: identity.linkKey, secrets: identity.secrets,
                 seeds: []))
-        try store.revocations.applyRootDocument()
-        store.settle()
+        try store.writer.revocations.applyRootDocument()
+        store.writer.settle()
         return store
     }
 
@@ -74,20 +74,20 @@ private let prices = Scope("prices@site/s1")!
         let store = try restarted(witness, by: root)
         #expect(try store.text(prices, "soup") == "4")
         #expect(try store.text(prices, "tea") == nil)
-        #expect(store.revocations.isRevoked(minted.certificate.node))
-        #expect(!store.revocations.isRevoked(honest.certificate.node))
+        #expect(store.reader.revoked.contains(minted.certificate.node))
+        #expect(!store.reader.revoked.contains(honest.certificate.node))
         // And again after a restart, from what is on disk.
         store.close()
         let again = try restarted(witness, by: root)
         #expect(try again.text(prices, "soup") == "4")
-        #expect(again.revocations.isRevoked(minted.certificate.node))
+        #expect(again.reader.revoked.contains(minted.certificate.node))
     }
 
     @Test func `takes in nothing more that unlisted servers wrote`() async throws {
         let root = try root(listing: [honest, witness])
         let store = try restarted(witness, by: root)
         let thief = try mesh.store(minted)
-        let outcomes = try await store.ingest(try thief.everything(of: prices))
+        let outcomes = try await store.writer.ingest(try thief.everything(of: prices))
         #expect(!outcomes.isEmpty)
         #expect(try store.text(prices, "tea") == nil)
         #expect(throws: TrustError.retiredEnrolKey) {
@@ -99,8 +99,8 @@ private let prices = Scope("prices@site/s1")!
         let whole = try root(listing: [honest, witness])
         let store = try restarted(witness, by: try RootDocument(decoding: whole.encoded))
         #expect(try store.text(prices, "soup") == "0")
-        #expect(!store.revocations.isRevoked(honest.certificate.node))
-        #expect(!store.revocations.isRevoked(minted.certificate.node))
+        #expect(!store.reader.revoked.contains(honest.certificate.node))
+        #expect(!store.reader.revoked.contains(minted.certificate.node))
         store.close()
         let again = try restarted(witness, by: whole)
         #expect(try again.text(prices, "soup") == "4")
@@ -117,8 +117,10 @@ private let prices = Scope("prices@site/s1")!
                 AS BLOB) WHERE node = x'\(node)'
             """)
         let store = try restarted(witness, by: try root(listing: all))
-        #expect(!store.revocations.isRevoked(node))
-        #expect(try store.consult { try $0.logs(of: prices) }.contains { $0.author.node == node })
+        #expect(!store.reader.revoked.contains(node))
+        #expect(
+            try store.reader.consult { try $0.logs(of: prices) }.contains { $0.author.node == node }
+        )
     }
 
     @Test func `brings anew what stands by its own signature and an unlisted server had carried`()
@@ -130,18 +132,19 @@ private let prices = Scope("prices@site/s1")!
             mesh: mesh.root.meshID)
         let (thief, other) = (try mesh.store(minted), try mesh.store(witness))
         _ = try await withCheckedThrowingContinuation { continuation in
-            thief.revocations.add(revocation) { continuation.resume(with: $0) }
+            thief.writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
         #expect(try await other.reconcile(with: thief) != nil)
-        #expect(other.revocations.isRevoked(third))
+        #expect(other.reader.revoked.contains(third))
         other.close()
         let root = try root(listing: [honest, witness])
         let store = try restarted(witness, by: root)
-        let authors = try store.consult { try $0.logs(of: Revocation.scope) }.map(\.author.node)
+        let authors = try store.reader.consult { try $0.logs(of: Revocation.scope) }.map(
+            \.author.node)
         #expect(authors == [witness.certificate.node])
         let fresh = try restarted(honest, by: root)
         #expect(try await fresh.reconcile(with: store) != nil)
-        #expect(fresh.revocations.isRevoked(third))
+        #expect(fresh.reader.revoked.contains(third))
     }
 
     @Test func `keeps everything of servers that are listed`() throws {
@@ -176,14 +179,14 @@ private let prices = Scope("prices@site/s1")!
             cuts: [], key: mesh.revoke, mesh: mesh.root.meshID)
         let before = try mesh.store(witness)
         let isNew = try await withCheckedThrowingContinuation { continuation in
-            before.revocations.add(revocation) { continuation.resume(with: $0) }
+            before.writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
         #expect(isNew)
-        #expect(before.revocations.isRevoked(honest.certificate.node))
+        #expect(before.reader.revoked.contains(honest.certificate.node))
         before.close()
         let store = try restarted(witness, by: try mesh.rotated(revoke: [TestMesh.key(90, 1)]))
-        #expect(!store.revocations.isRevoked(honest.certificate.node))
-        #expect(try store.revocations.all().isEmpty)
+        #expect(!store.reader.revoked.contains(honest.certificate.node))
+        #expect(try store.reader.allRevocations().isEmpty)
         // What had gone comes from whoever has it.
         let one = try restarted(honest, by: try mesh.rotated(revoke: [TestMesh.key(90, 1)]))
         try await one.put(prices, "cake", "3")

@@ -34,10 +34,10 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     private func revocation(
         of store: Store, asKnownTo witness: Store, reason: String = "stolen"
     ) throws -> Revocation {
-        let node = store.identity.certificate.node
+        let node = store.reader.identity.certificate.node
         return Revocation(
             of: node, created: 1_700_000_000_000, reason: reason,
-            cuts: try witness.revocations.planCutoffs(of: node, before: nil).map(\.cut),
+            cuts: try witness.writer.revocations.planCutoffs(of: node, before: nil).map(\.cut),
             key: mesh.revoke,
             mesh: mesh.root.meshID)
     }
@@ -45,7 +45,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     @discardableResult
     private func revoke(_ revocation: Revocation, at store: Store) async throws -> Bool {
         try await withCheckedThrowingContinuation { continuation in
-            store.revocations.add(revocation) { continuation.resume(with: $0) }
+            store.writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
     }
 
@@ -59,12 +59,13 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         await #expect(throws: StoreError.self) { try await revoke(forged, at: site) }
         let elsewhere = Write(.put, try RecordKey("somebody/else"), body: good.encoded)
         await #expect(throws: StoreError.self) {
-            _ = try await site.write(WriteRequest(scope: Revocation.scope, writes: [elsewhere]))
+            _ = try await site.writer.write(
+                WriteRequest(scope: Revocation.scope, writes: [elsewhere]))
         }
-        #expect(try site.revocations.all().isEmpty)
+        #expect(try site.reader.allRevocations().isEmpty)
         #expect(try await revoke(good, at: site))
         #expect(try await !revoke(good, at: site))
-        #expect(site.revocations.isRevoked(node))
+        #expect(site.reader.revoked.contains(node))
     }
 
     @Test func `takes away what came past the cut, and brings back what that had superseded`()
@@ -91,16 +92,16 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try one.text(orders, "o/1") == nil)
         #expect(try await one.reconcile(with: two) != nil)
         for store in [one, two] {
-            #expect(store.revocations.isRevoked(thief.identity.certificate))
+            #expect(store.reader.revoked.contains(thief.reader.identity.certificate))
             #expect(try store.text(prices, "soup") == "4")
             #expect(try store.text(prices, "tea") == "2")
-            #expect(try store.liveCount(in: orders) == 0)
+            #expect(try store.reader.liveCount(in: orders) == 0)
         }
         for scope in [prices, orders, Revocation.scope] {
             #expect(try one.root(of: scope) == two.root(of: scope))
         }
         // What the thief sends afterwards is refused, and names why.
-        let outcomes = try await two.ingest(thief.everything(of: orders))
+        let outcomes = try await two.writer.ingest(thief.everything(of: orders))
         #expect(outcomes.map(\.refusal) == [.revoked])
     }
 
@@ -116,7 +117,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         await #expect(throws: StoreError.revoked) { try await thief.put(prices, "tea", "3") }
         thief.close()
         thief = try mesh.store(identity)
-        #expect(thief.revocations.isRevoked(identity.certificate))
+        #expect(thief.reader.revoked.contains(identity.certificate))
         await #expect(throws: StoreError.revoked) { try await thief.put(prices, "tea", "3") }
         #expect(try thief.text(prices, "tea") == "2")
     }
@@ -134,27 +135,30 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         try await revoke(early, at: one)
         #expect(try one.text(prices, "milk") == nil)
         #expect(try one.text(prices, "tea") == "1")
-        #expect(try one.liveCount(in: orders) == 0)
+        #expect(try one.reader.liveCount(in: orders) == 0)
     }
 
     @Test func `ends a log before a commit that its cut falls into`() async throws {
         let (one, thief) = (try await store("a"), try await store("thief"))
         try await thief.put(prices, "tea", "1")
         let writes = try ["x", "y", "z"].map { Write(.put, try RecordKey($0), body: [1]) }
-        _ = try await thief.write(WriteRequest(scope: prices, writes: writes))
+        _ = try await thief.writer.write(WriteRequest(scope: prices, writes: writes))
         #expect(try await thief.reconcile(with: one) != nil)
         let known = try #require(
-            try one.revocations.planCutoffs(of: thief.identity.certificate.node, before: nil).first)
+            try one.writer.revocations.planCutoffs(
+                of: thief.reader.identity.certificate.node, before: nil
+            ).first)
         #expect(known.cut.through == 4)
         let within = Revocation.Cut(
             scope: prices, life: known.cut.life, through: 3)
         let document = Revocation(
-            of: thief.identity.certificate.node, created: 1, reason: "", cuts: [within],
+            of: thief.reader.identity.certificate.node, created: 1, reason: "", cuts: [within],
             key: mesh.revoke, mesh: mesh.root.meshID)
         try await revoke(document, at: one)
-        #expect(try one.liveCount(in: prices) == 1)
+        #expect(try one.reader.liveCount(in: prices) == 1)
         #expect(
-            try one.revocations.planCutoffs(of: document.node, before: nil).map(\.frontier) == [1])
+            try one.writer.revocations.planCutoffs(of: document.node, before: nil).map(\.frontier)
+                == [1])
     }
 
     @Test func `leaves out what was stamped at a time or later where the operator asks for it`()
@@ -171,7 +175,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         }
         let node = identity.certificate.node
         let through = { (since: UInt64?) in
-            try till.revocations.planCutoffs(of: node, before: since).map(\.cut.through)
+            try till.writer.revocations.planCutoffs(of: node, before: since).map(\.cut.through)
         }
         #expect(try through(nil) == [3])
         #expect(try through(times[1]) == [1])
@@ -185,7 +189,9 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
 
         /// What a store shows of the keys that are about to be written there.
         func shown(_ writes: [Write], at store: Store) throws -> [Set<Dot>] {
-            try writes.map { Set(try store.get($0.key, in: prices)?.versions.map(\.dot) ?? []) }
+            try writes.map {
+                Set(try store.reader.get($0.key, in: prices)?.versions.map(\.dot) ?? [])
+            }
         }
 
         mutating func note(_ receipts: [Receipt], _ writes: [Write], shown: [Set<Dot>]) throws {
@@ -238,7 +244,8 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
                 Write(.put, try RecordKey($0), body: Array("\(step)".utf8))
             }
             let shown = try model.shown(writes, at: writer)
-            let receipts = try await writer.write(WriteRequest(scope: prices, writes: writes))
+            let receipts = try await writer.writer.write(
+                WriteRequest(scope: prices, writes: writes))
             try model.note(receipts, writes, shown: shown)
             if random.next() % 6 == 0 {
                 let place = Int(random.next() % 2)
@@ -254,13 +261,15 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             }
             let other = stores[Int(random.next() % 3)]
             let thief = thieves[Int(random.next() % 2)]
-            let isRevoked = other.revocations.isRevoked(thief.identity.certificate)
-            let isRefused = thief.revocations.isRevoked(thief.identity.certificate)
+            let isRevoked = other.reader.revoked.contains(thief.reader.identity.certificate)
+            let isRefused = thief.reader.revoked.contains(thief.reader.identity.certificate)
             if random.next() % 2 == 0, !isRevoked, !isRefused {
                 #expect(try await other.reconcile(with: thief) != nil)
             }
             // A thief that has heard of its own end takes no more writes.
-            if thieves.contains(where: { $0.revocations.isRevoked($0.identity.certificate) }) {
+            if thieves.contains(where: {
+                $0.reader.revoked.contains($0.reader.identity.certificate)
+            }) {
                 break
             }
         }
@@ -271,10 +280,10 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             let key = try RecordKey("k\(name)")
             let wanted = model.live(key) { standing.end(of: $0, in: prices) }
             for store in stores {
-                let live = Set(try store.get(key, in: prices)?.versions.map(\.dot) ?? [])
+                let live = Set(try store.reader.get(key, in: prices)?.versions.map(\.dot) ?? [])
                 #expect(
                     live.isSuperset(of: wanted.must) && live.isSubset(of: wanted.may),
-                    "\(key) at \(store.identity.certificate.ticket.node)")
+                    "\(key) at \(store.reader.identity.certificate.ticket.node)")
             }
         }
         #expect(try stores.allSatisfy { try $0.root(of: prices) == stores[0].root(of: prices) })
@@ -289,13 +298,13 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let document = try revocation(of: thief, asKnownTo: one)
         try await thief.put(prices, "soup", "0")
         let messages = try thief.everything(of: prices).filter {
-            $0.author.node == thief.identity.certificate.node
+            $0.author.node == thief.reader.identity.certificate.node
         }
         // Both wait for the writer together.
         let waiting = DispatchSemaphore(value: 0)
         let busy = Task { try await one.put(orders, "busy", "x") }
-        one.ingest(messages.map { ReceivedCommits($0) }) { _ in waiting.signal() }
-        one.revocations.add(document) { _ in waiting.signal() }
+        one.writer.ingest(messages.map { ReceivedCommits($0) }) { _ in waiting.signal() }
+        one.writer.revocations.add(document) { _ in waiting.signal() }
         _ = try await busy.value
         await Task.detached { for _ in 0..<2 { waiting.wait() } }.value
         #expect(try one.text(prices, "soup") == "4")
@@ -321,7 +330,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             let writes = try (0..<10).map {
                 Write(.put, try RecordKey("k\($0)"), body: Array("\(round)\(picture)".utf8))
             }
-            _ = try await thief.write(WriteRequest(scope: prices, writes: writes))
+            _ = try await thief.writer.write(WriteRequest(scope: prices, writes: writes))
             #expect(try await one.reconcile(with: thief) != nil)
         }
         // The limits are looked at with the first that is kept after a start.
@@ -329,11 +338,11 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         one = try mesh.store(identity)
         try await thief.put(prices, "k0", "last")
         #expect(try await one.reconcile(with: thief) != nil)
-        one.settle()
-        #expect(one.statistics.counts.undoDropped > 0)
+        one.writer.settle()
+        #expect(one.reader.statistics.counts.undoDropped > 0)
         try await revoke(document, at: one)
         #expect(try one.text(prices, "soup") == "4")
-        #expect(try one.liveCount(in: prices) == 1)
+        #expect(try one.reader.liveCount(in: prices) == 1)
     }
 
     @Test func `costs nothing that a log's author decides: a jump to the end of all numbers`()
@@ -341,19 +350,19 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     {
         let one = try await store("a")
         let identity = mesh.identity("thief")
-        try one.certificates.add(identity.certificate)
+        try one.reader.certificates.add(identity.certificate)
         let writer = PeerWriter(identity)
         let author = writer.author
         let first = writer.commit(prices, [try writer.record("w")])
         let far = writer.commit(prices, [try writer.record("x")], first: 1 << 60)
         let message = writer.run([first, far])
-        _ = try await one.ingest([message])
+        _ = try await one.writer.ingest([message])
         let document = Revocation(
             of: author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         try await revoke(document, at: one)
-        #expect(try one.liveCount(in: prices) == 0)
-        #expect(try one.revocations.planCutoffs(of: author.node, before: nil).isEmpty)
+        #expect(try one.reader.liveCount(in: prices) == 0)
+        #expect(try one.writer.revocations.planCutoffs(of: author.node, before: nil).isEmpty)
         let fresh = try await store("b")
         #expect(try await fresh.reconcile(with: one) != nil)
     }
@@ -363,7 +372,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     {
         let one = try await store("a")
         let carrier = mesh.identity("carrier")
-        try one.certificates.add(carrier.certificate)
+        try one.reader.certificates.add(carrier.certificate)
         let writer = PeerWriter(carrier)
         func message(_ node: NodeID, _ reason: String) throws -> CommitsMessage {
             let document = Revocation(
@@ -375,16 +384,16 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             return writer.message(Revocation.scope, [record])
         }
         let victim: NodeID = TestMesh.bytes(4, 4)
-        _ = try await one.ingest([try message(victim, "real")])
-        #expect(one.revocations.isRevoked(victim))
+        _ = try await one.writer.ingest([try message(victim, "real")])
+        #expect(one.reader.revoked.contains(victim))
         // The carrier's key is stolen: of two commits in one place the lower identity lives.
         let decoys = try (0..<20).map { try message(TestMesh.bytes(5, UInt8($0)), "decoy") }
-        for decoy in decoys { _ = try await one.ingest([decoy.asFill]) }
-        one.settle()
-        #expect(one.revocations.isRevoked(victim))
+        for decoy in decoys { _ = try await one.writer.ingest([decoy.asFill]) }
+        one.writer.settle()
+        #expect(one.reader.revoked.contains(victim))
         let fresh = try await store("b")
         #expect(try await fresh.reconcile(with: one) != nil)
-        #expect(fresh.revocations.isRevoked(victim))
+        #expect(fresh.reader.revoked.contains(victim))
     }
 }
 

@@ -53,7 +53,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu]
         for key in ["needle", "k3", "k20"] {
             #expect(try store.text(menu, key) == centre.text(menu, key), "bit at \(offset)")
         }
-        #expect(try store.liveCount(in: menu) == 41, "bit at \(offset)")
+        #expect(try store.reader.liveCount(in: menu) == 41, "bit at \(offset)")
     }
 
     @Test func `shows a record whatever copy of its key rots`() async throws {
@@ -78,10 +78,12 @@ private let all: [String: NamespacePolicy] = ["menu": .menu]
 
     @Test func `of which a part is read after it was closed gives an error`() async throws {
         centre.close()
-        #expect(throws: StoreError.self) { try centre.peers.addresses() }
+        #expect(throws: StoreError.self) { try centre.reader.peers.addresses() }
         #expect(throws: StoreError.self) { try centre.text(menu, "needle") }
         #expect(throws: StoreError.self) { try centre.root(of: menu) }
-        #expect(throws: StoreError.self) { try centre.certificates.add(identity.certificate) }
+        #expect(throws: StoreError.self) {
+            try centre.reader.certificates.add(identity.certificate)
+        }
         #expect(throws: StoreError.self) { try centre.scrubAll() }
     }
 }

@@ -86,10 +86,10 @@ private let prices = Scope("prices@site/s1")!
         let opened = try mesh.store(identity, seal: TestMesh.seal)
         try opened.scrubAll()
         #expect(try opened.text(menu, "k7") == nil)
-        #expect(try opened.damageCount() == 1)
+        #expect(try opened.reader.damageCount() == 1)
         #expect(try await opened.reconcile(with: centre) != nil)
         #expect(try opened.text(menu, "k7") == "value 7")
-        #expect(try opened.damageCount() == 0)
+        #expect(try opened.reader.damageCount() == 0)
     }
 
     @Test func `keeps other servers' keys sealed too, the first of each and the last`() async throws
@@ -97,21 +97,22 @@ private let prices = Scope("prices@site/s1")!
         let store = try await filled(TestMesh.seal)
         let node: NodeID = TestMesh.bytes(1, 1)
         let keys: [Bytes32] = (0..<6).map { TestMesh.bytes(9, $0) }
-        for key in keys { try store.deposits.keep(key, of: node) }
+        for key in keys { try store.reader.deposits.keep(key, of: node) }
         for (place, key) in keys.enumerated() {
-            let held = try store.deposits.key(StorageSeal.name(of: key), of: node)
+            let held = try store.reader.deposits.key(StorageSeal.name(of: key), of: node)
             #expect(held == ([3, 4].contains(place) ? nil : key))
         }
         #expect(
-            try store.deposits.key(StorageSeal.name(of: keys[5]), of: TestMesh.bytes(1, 2)) == nil)
-        #expect(try store.deposits.isKept(for: node))
-        #expect(try store.deposits.wards() == [node])
+            try store.reader.deposits.key(StorageSeal.name(of: keys[5]), of: TestMesh.bytes(1, 2))
+                == nil)
+        #expect(try store.reader.deposits.isKept(for: node))
+        #expect(try store.reader.deposits.wards() == [node])
         // One that has rotted is not there, and is written anew.
         let rotten = node.array + StorageSeal.name(of: keys[0]).array
-        try store.notes.keep(.deposit, rotten, value: [UInt8](repeating: 0, count: 81))
-        #expect(try store.deposits.key(StorageSeal.name(of: keys[0]), of: node) == nil)
-        try store.deposits.keep(keys[0], of: node)
-        #expect(try store.deposits.key(StorageSeal.name(of: keys[0]), of: node) == keys[0])
+        try store.reader.notes.keep(.deposit, rotten, value: [UInt8](repeating: 0, count: 81))
+        #expect(try store.reader.deposits.key(StorageSeal.name(of: keys[0]), of: node) == nil)
+        try store.reader.deposits.keep(keys[0], of: node)
+        #expect(try store.reader.deposits.key(StorageSeal.name(of: keys[0]), of: node) == keys[0])
         let notes = try Data(contentsOf: URL(fileURLWithPath: mesh.path(identity) + "-notes"))
         for key in keys { #expect(notes.range(of: Data(key.array)) == nil) }
         store.close()

@@ -23,7 +23,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         for round in 0..<3 {
             let store = try mesh.store(identity)
             if round == 0 {
-                _ = try await store.write(
+                _ = try await store.writer.write(
                     WriteRequest(
                         scope: NamespacePolicy.scope,
                         writes: [try mesh.define("menu", .menu)]))
@@ -42,13 +42,13 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let first = try mesh.store(identity)
         first.close()
         let second = try mesh.store(identity)
-        #expect(second.author.life != first.author.life)
-        #expect(second.epoch != first.epoch)
-        #expect(second.incarnation > first.incarnation)
+        #expect(second.reader.author.life != first.reader.author.life)
+        #expect(second.reader.epoch != first.reader.epoch)
+        #expect(second.reader.incarnation > first.reader.incarnation)
         // Not closed.
         let third = try mesh.store(identity)
-        #expect(third.author.life != second.author.life)
-        #expect(third.incarnation > second.incarnation)
+        #expect(third.reader.author.life != second.reader.author.life)
+        #expect(third.reader.incarnation > second.reader.incarnation)
     }
 
     @Test func `keeps beside its records where nodes were met and how they left`() throws {
@@ -56,14 +56,14 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let identity = mesh.identity("centre", site: "hq", central: true)
         let store = try mesh.store(identity)
         let node = identity.certificate.node
-        try store.peers.remember(node, at: "10.0.0.1:7374")
-        try store.peers.recordDeparture(of: node, message: [1])
+        try store.reader.peers.remember(node, at: "10.0.0.1:7374")
+        try store.reader.peers.recordDeparture(of: node, message: [1])
         store.close()
         let again = try mesh.store(identity)
-        #expect(try again.peers.addresses() == [node: "10.0.0.1:7374"])
-        #expect(try again.peers.departures() == [node: [1]])
-        try again.peers.recordDeparture(of: node, message: nil)
-        #expect(try again.peers.departures().isEmpty)
+        #expect(try again.reader.peers.addresses() == [node: "10.0.0.1:7374"])
+        #expect(try again.reader.peers.departures() == [node: [1]])
+        try again.reader.peers.recordDeparture(of: node, message: nil)
+        #expect(try again.reader.peers.departures().isEmpty)
     }
 
     @Test func `refuses files from before the first release, and says what to do`() throws {
@@ -96,14 +96,14 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     @Test func `signs many writes that wait together once`() async throws {
         let mesh = try TestMesh()
         let store = try await mesh.centre(all)
-        let before = store.statistics.counts.signatures
+        let before = store.reader.statistics.counts.signatures
         try await withThrowingTaskGroup(of: Void.self) { group in
             for index in 0..<200 { group.addTask { try await store.put(menu, "k/\(index)", "v") } }
             try await group.waitForAll()
         }
-        let signatures = store.statistics.counts.signatures - before
+        let signatures = store.reader.statistics.counts.signatures - before
         #expect(signatures < 100)
-        #expect(try store.liveCount(in: menu) == 200)
+        #expect(try store.reader.liveCount(in: menu) == 200)
     }
 
     @Test func `takes a batch whole or not at all`() async throws {
@@ -115,7 +115,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             Write(.put, try RecordKey("a"), body: [2], condition: .holdsNone),
         ]
         await #expect(throws: StoreError.self) {
-            try await store.write(WriteRequest(scope: menu, writes: writes))
+            try await store.writer.write(WriteRequest(scope: menu, writes: writes))
         }
         #expect(try store.text(menu, "b") == nil)
         #expect(try store.text(menu, "a") == "1")
@@ -126,7 +126,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let store = try await mesh.centre(all)
         let key = try RecordKey("a")
         func batch(_ second: Write.Condition) async throws {
-            _ = try await store.write(
+            _ = try await store.writer.write(
                 WriteRequest(
                     scope: menu,
                     writes: [
@@ -135,17 +135,17 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
                     ]))
         }
         await #expect(throws: StoreError.self) { try await batch(.holdsNone) }
-        #expect(try store.get(key, in: menu)?.value == nil)
+        #expect(try store.reader.get(key, in: menu)?.value == nil)
         try await batch(.holdsValue)
-        #expect(try store.get(key, in: menu)?.value?.record.body == [2])
+        #expect(try store.reader.get(key, in: menu)?.value?.record.body == [2])
     }
 
     @Test func `keeps no word of the deletion of what never was`() async throws {
         let mesh = try TestMesh()
         let store = try await mesh.centre(all)
         try await store.delete(menu, "never")
-        #expect(try store.knownCounts()[menu] == nil)
-        #expect(try store.liveCount(in: menu) == 0)
+        #expect(try store.reader.knownCounts()[menu] == nil)
+        #expect(try store.reader.liveCount(in: menu) == 0)
     }
 
     @Test func `writes once under one idempotency key and refuses it for another request`()
@@ -158,12 +158,12 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
                 scope: menu, writes: [Write(.put, try RecordKey("a"), body: Array(text.utf8))],
                 idempotency: ("till-1", Blake2b.hash(Array(text.utf8))))
         }
-        let first = try await store.write(try request("x"))
-        let again = try await store.write(try request("x"))
+        let first = try await store.writer.write(try request("x"))
+        let again = try await store.writer.write(try request("x"))
         #expect(first == again)
-        #expect(try store.liveCount(in: menu) == 1)
+        #expect(try store.reader.liveCount(in: menu) == 1)
         await #expect(throws: StoreError.idempotencyMismatch) {
-            try await store.write(request("y"))
+            try await store.writer.write(request("y"))
         }
     }
 
@@ -176,12 +176,13 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             let request = WriteRequest(
                 scope: menu, writes: [Write(.put, try RecordKey("a"), body: [1])],
                 idempotency: (name, .zero))
-            return try await store.write(request).first?.dot
+            return try await store.writer.write(request).first?.dot
         }
         let (first, second) = (try await write("first"), try await write("second"))
         store.close()
-        try mesh.rot(store.identity, "INSERT INTO idempotency VALUES(250000, 'later', x'', x'')")
-        store = try mesh.store(store.identity)
+        try mesh.rot(
+            store.reader.identity, "INSERT INTO idempotency VALUES(250000, 'later', x'', x'')")
+        store = try mesh.store(store.reader.identity)
         _ = try await write("one more")
         #expect(try await write("second") == second)
         #expect(try await write("first") != first)
@@ -199,10 +200,10 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let request = WriteRequest(scope: scope, writes: [Write(.put, try RecordKey("a"))])
         let answer = await withCheckedContinuation { waiting in
             records.failOnce {
-                store.write(request) { waiting.resume(returning: $0) }
+                store.writer.write(request) { waiting.resume(returning: $0) }
                 return .database(code: 10, message: "disk I/O error")
             }
-            store.write(request) { _ in }
+            store.writer.write(request) { _ in }
         }
         #expect(answer == .failure(.closed))
     }
@@ -213,11 +214,11 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let first = try await store.put(menu, "a", "1")
         let stale = Write(.put, try RecordKey("a"), body: [2], condition: .matches(["0000"]))
         await #expect(throws: StoreError.preconditionFailed(current: first.etag)) {
-            try await store.write(WriteRequest(scope: menu, writes: [stale]))
+            try await store.writer.write(WriteRequest(scope: menu, writes: [stale]))
         }
         let good = Write(
             .put, try RecordKey("a"), body: Array("2".utf8), condition: .matches([first.etag]))
-        _ = try await store.write(WriteRequest(scope: menu, writes: [good]))
+        _ = try await store.writer.write(WriteRequest(scope: menu, writes: [good]))
         #expect(try store.text(menu, "a") == "2")
     }
 
@@ -241,17 +242,17 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let store = try await mesh.centre(all)
         let big = Write(.put, try RecordKey("a"), body: [UInt8](repeating: 0, count: 65_537))
         await #expect(throws: StoreError.self) {
-            try await store.write(WriteRequest(scope: menu, writes: [big]))
+            try await store.writer.write(WriteRequest(scope: menu, writes: [big]))
         }
         let many = try (0..<1001).map { Write(.put, try RecordKey("k\($0)")) }
         await #expect(throws: StoreError.self) {
-            try await store.write(WriteRequest(scope: menu, writes: many))
+            try await store.writer.write(WriteRequest(scope: menu, writes: many))
         }
         let heavy = try (0..<20).map {
             Write(.put, try RecordKey("k\($0)"), body: [UInt8](repeating: 0, count: 60_000))
         }
         await #expect(throws: StoreError.self) {
-            try await store.write(WriteRequest(scope: menu, writes: heavy))
+            try await store.writer.write(WriteRequest(scope: menu, writes: heavy))
         }
     }
 
@@ -260,12 +261,12 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let store = try await mesh.centre(all)
         for index in 0..<30 { try await store.put(menu, String(format: "d/%02d", index), "v") }
         try await store.put(menu, "e", "v")
-        _ = try await store.write(
+        _ = try await store.writer.write(
             WriteRequest(scope: menu, writes: [Write(.delete, try RecordKey("d/03"))]))
         var after: RecordKey?
         var keys: [String] = []
         while true {
-            let page = try store.list(menu, prefix: Array("d/".utf8), after: after, limit: 7)
+            let page = try store.reader.list(menu, prefix: Array("d/".utf8), after: after, limit: 7)
             keys += page.map(\.key.description)
             guard let last = page.last else { break }
             after = last.key
@@ -279,12 +280,12 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let mesh = try TestMesh()
         let store = try await mesh.centre(all)
         try await store.put(menu, "a", "1")
-        let position = store.lastPosition
+        let position = store.reader.lastPosition
         try await store.put(menu, "b", "2")
         try await store.put(menu, "b", "3")
-        let (changes, reached) = try store.changes(after: position, limit: 10)
+        let (changes, reached) = try store.reader.changes(after: position, limit: 10)
         #expect(
             changes.map { String(decoding: $0.version?.record.body ?? [], as: UTF8.self) } == ["3"])
-        #expect(try store.changes(after: reached, limit: 10).changes.isEmpty)
+        #expect(try store.reader.changes(after: reached, limit: 10).changes.isEmpty)
     }
 }

@@ -29,7 +29,7 @@ private let prices = Scope("prices@site/s1")!
         let store = try mesh.store(identity)
         defer { store.close() }
         if write { try await store.put(prices, "one more", "v") }
-        return try store.liveCount(in: prices)
+        return try store.reader.liveCount(in: prices)
     }
 
     @Test func `is read, and not counted again by each who asks`() async throws {

@@ -19,7 +19,7 @@ struct MenuServer {
     init() async throws {
         mesh = try TestMesh()
         let first = try await mesh.centre(["menu": .menu, "other": .menu])
-        identity = first.identity
+        identity = first.reader.identity
         first.close()
         storage = try mesh.recovering(identity)
     }
@@ -31,16 +31,16 @@ struct MenuServer {
     {
         let body = [UInt8](repeating: 7, count: kind == .put ? size : 0)
         let writes = try numbers.map { Write(kind, try RecordKey(Self.key($0)), body: body) }
-        _ = try await store.write(WriteRequest(scope: scope, writes: writes))
+        _ = try await store.writer.write(WriteRequest(scope: scope, writes: writes))
     }
 
     func listed() throws -> [String] {
-        try store.list(scope, prefix: [], after: nil, limit: 1000).map { "\($0.key)" }
+        try store.reader.list(scope, prefix: [], after: nil, limit: 1000).map { "\($0.key)" }
     }
 
     /// The keys that a whole list has to load, tombstones included.
     func loadedCount() throws -> Int {
-        try store.read {
+        try store.reader.read {
             try $0.statesSkippingTombstones(in: scope, from: [], including: true, limit: 1000).count
         }
     }
@@ -54,13 +54,13 @@ struct MenuServer {
 
     /// Has the record at each sequence number removed as corrupt.
     func remove(_ sequences: some Sequence<UInt64>) throws {
-        let log = LogName(scope: scope, author: store.author)
+        let log = LogName(scope: scope, author: store.reader.author)
         let numbers = sequences.map { "\($0)" }.joined(separator: ",")
         try mesh.rot(
             identity,
             "UPDATE record SET bytes = x'00' WHERE key LIKE 'k%' AND sequence IN (\(numbers))")
-        store.quarantine(Set(sequences.map { .record(log, $0) }))
-        store.settle()
+        store.reader.quarantine(Set(sequences.map { .record(log, $0) }))
+        store.writer.settle()
     }
 }
 
@@ -75,7 +75,7 @@ struct MenuServer {
         try server.mesh.rot(
             server.identity,
             "UPDATE record SET bytes = x'00' WHERE key > 'k10000' AND key < 'k10300'")
-        try server.store.read { snapshot in
+        try server.store.reader.read { snapshot in
             let found = try snapshot.statesSkippingTombstones(
                 in: server.scope, from: [], including: true, limit: 10)
             #expect(found.map(\.key) == [Array("k10300".utf8)])
@@ -97,7 +97,8 @@ struct MenuServer {
                 writes.append(
                     Write(deletes ? .delete : .put, try RecordKey(MenuServer.key(number))))
             }
-            _ = try await server.store.write(WriteRequest(scope: server.scope, writes: writes))
+            _ = try await server.store.writer.write(
+                WriteRequest(scope: server.scope, writes: writes))
             if round == 30 { try server.restart() }
             #expect(try server.listed() == present.sorted().map(MenuServer.key))
             #expect(try server.loadedCount() == present.count)
@@ -150,7 +151,7 @@ struct MenuServer {
         try server.restart(
             after: "DELETE FROM tombstone_run; INSERT INTO tombstone_run SELECT * FROM old")
         #expect(try server.listed().isEmpty)
-        _ = try server.store.scrubber.step(after: .beginning)
+        _ = try server.store.reader.scrubber.step(after: .beginning)
         #expect(try server.listed() == ["k10004"])
     }
 

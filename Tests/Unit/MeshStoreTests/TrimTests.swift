@@ -25,13 +25,15 @@ private let prices = Scope("prices@site/s1")!
         let write = WriteRequest(
             scope: prices, writes: [Write(.put, try RecordKey("k"), body: body)])
         let room = UndoClass.own.room.bytes
-        for _ in 1..<(room + room / 64) / (body.count + 64) { _ = try await store.write(write) }
+        for _ in 1..<(room + room / 64) / (body.count + 64) {
+            _ = try await store.writer.write(write)
+        }
         // One of the next writes goes beyond the room. The transaction after it sees that, and the
         // trim is done with what has come by then: the second revocation.
         for number in 0..<6 {
             let revocations = try ["a", "b"].map { name in
                 let thief = PeerWriter(mesh.identity("thief-\(number)\(name)"))
-                try store.certificates.add(thief.identity.certificate)
+                try store.reader.certificates.add(thief.identity.certificate)
                 return (
                     thief.message(prices, [try thief.record(name, "thief's")]),
                     Revocation(
@@ -41,16 +43,18 @@ private let prices = Scope("prices@site/s1")!
             }
             for (message, _) in revocations { _ = try await store.take(message) }
             _ = try await withCheckedThrowingContinuation { continuation in
-                store.write(write) { _ in
-                    store.revocations.add(revocations[0].1) { _ in
-                        store.revocations.add(revocations[1].1) { continuation.resume(with: $0) }
+                store.writer.write(write) { _ in
+                    store.writer.revocations.add(revocations[0].1) { _ in
+                        store.writer.revocations.add(revocations[1].1) {
+                            continuation.resume(with: $0)
+                        }
                     }
                 }
             }
-            store.settle()
+            store.writer.settle()
             for name in ["a", "b"] { #expect(try store.values(prices, name) == []) }
         }
-        #expect(store.statistics.counts.undoDropped > 0)
+        #expect(store.reader.statistics.counts.undoDropped > 0)
     }
 
     @Test func `takes no more of large values than it must, where there are many small ones`()
@@ -64,15 +68,17 @@ private let prices = Scope("prices@site/s1")!
         let large = [UInt8](repeating: 1, count: 60_000)
         let key = try RecordKey("large")
         for _ in 0...room / 60_100 {
-            _ = try await store.write(
+            _ = try await store.writer.write(
                 WriteRequest(scope: prices, writes: [Write(.put, key, body: large)]))
         }
         let small = try (0..<1000).map { number in
             Write(.put, try RecordKey("small/\(number)"), body: [UInt8](repeating: 2, count: 100))
         }
-        for _ in 0..<9 { _ = try await store.write(WriteRequest(scope: prices, writes: small)) }
-        store.settle()
-        let dropped = store.statistics.counts.undoDropped
+        for _ in 0..<9 {
+            _ = try await store.writer.write(WriteRequest(scope: prices, writes: small))
+        }
+        store.writer.settle()
+        let dropped = store.reader.statistics.counts.undoDropped
         // Eight times a thousand small ones are some 1.6 MB; a large one is 60 KB.
         #expect((1...40).contains(dropped), "\(dropped) were dropped")
     }
@@ -88,10 +94,13 @@ private let prices = Scope("prices@site/s1")!
         #expect(try await honest.reconcile(with: centre) != nil)
         #expect(try await store.reconcile(with: centre) != nil)
         var thieves = ["one", "other"].map { Thief(PeerWriter(mesh.identity($0))) }
-        for thief in thieves { try store.certificates.add(thief.writer.identity.certificate) }
+        for thief in thieves {
+            try store.reader.certificates.add(thief.writer.identity.certificate)
+        }
 
         let stolen = try (0..<200).map { number in
-            let old = try #require(try store.get(try RecordKey("soup/\(number)"), in: prices))
+            let old = try #require(
+                try store.reader.get(try RecordKey("soup/\(number)"), in: prices))
             return try thieves[0].writer.record(
                 "soup/\(number)", "0", seen: old.versions.map(\.dot))
         }
@@ -106,14 +115,14 @@ private let prices = Scope("prices@site/s1")!
             #expect(try await store.take(thieves[number].message([junk])).stored == 1)
             seen = [thieves[number].last]
         }
-        store.settle()
-        #expect(store.statistics.counts.undoDropped > 800)
+        store.writer.settle()
+        #expect(store.reader.statistics.counts.undoDropped > 800)
         for thief in thieves {
             let revocation = Revocation(
                 of: thief.writer.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
                 mesh: mesh.root.meshID)
             _ = try await withCheckedThrowingContinuation { continuation in
-                store.revocations.add(revocation) { continuation.resume(with: $0) }
+                store.writer.revocations.add(revocation) { continuation.resume(with: $0) }
             }
         }
         let back = try (0..<200).count { try store.values(prices, "soup/\($0)") == ["4"] }

@@ -42,7 +42,7 @@ private let orders = Scope("orders@site/s1")!
             """)
         let opened = try mesh.store(identity)
         try opened.scrubAll()
-        #expect(try opened.damageCount() == 2)
+        #expect(try opened.reader.damageCount() == 2)
         #expect(try await opened.reconcile(with: centre) != nil)
         #expect(try centre.text(prices, "k2") == nil)
         return opened
@@ -50,21 +50,21 @@ private let orders = Scope("orders@site/s1")!
 
     @Test func `is written anew by whoever has it, and comes to all`() async throws {
         let store = try await damaged()
-        store.rewriteUnproven()
-        store.settle()
-        #expect(try store.damageCount() == 0)
+        store.writer.rewriteUnproven()
+        store.writer.settle()
+        #expect(try store.reader.damageCount() == 0)
         #expect(try await store.reconcile(with: centre) != nil)
         for scope in [prices, orders] {
             #expect(try store.values(scope, "k2") == ["v2"])
             #expect(try centre.values(scope, "k2") == ["v2"])
         }
-        #expect(store.statistics.counts.rewritten == 2)
+        #expect(store.reader.statistics.counts.rewritten == 2)
     }
 
     @Test func `is no second value beside the first where its author comes back`() async throws {
         let store = try await damaged()
-        store.rewriteUnproven()
-        store.settle()
+        store.writer.rewriteUnproven()
+        store.writer.settle()
         #expect(try await store.reconcile(with: centre) != nil)
         #expect(try await till.reconcile(with: centre) != nil)
         #expect(try await till.reconcile(with: store) != nil)
@@ -75,9 +75,9 @@ private let orders = Scope("orders@site/s1")!
         let store = try await damaged()
         // Its author has deleted it meanwhile.
         try await till.delete(prices, "k2")
-        store.rewriteUnproven(exceptOf: ["s1"])
-        store.settle()
-        #expect(store.statistics.counts.rewritten == 0)
+        store.writer.rewriteUnproven(exceptOf: ["s1"])
+        store.writer.settle()
+        #expect(store.reader.statistics.counts.rewritten == 0)
         #expect(try await till.reconcile(with: store) != nil)
         #expect(try store.values(prices, "k2") == [])
         #expect(try store.values(orders, "k2") == ["v2"])
@@ -86,10 +86,10 @@ private let orders = Scope("orders@site/s1")!
     @Test func `is not written anew where a write beside it replaces it`() async throws {
         let store = try await damaged()
         let deletion = Write(.delete, try RecordKey("k2"))
-        async let deleted = store.write(WriteRequest(scope: prices, writes: [deletion]))
-        store.rewriteUnproven()
+        async let deleted = store.writer.write(WriteRequest(scope: prices, writes: [deletion]))
+        store.writer.rewriteUnproven()
         _ = try await deleted
-        store.settle()
+        store.writer.settle()
         #expect(try await store.reconcile(with: centre) != nil)
         for one in [store, centre] { #expect(try one.values(prices, "k2") == []) }
     }
@@ -97,10 +97,10 @@ private let orders = Scope("orders@site/s1")!
     @Test func `stays as it is where its author brings the proof first`() async throws {
         let store = try await damaged()
         #expect(try await till.reconcile(with: store) != nil)
-        #expect(try store.damageCount() == 0)
-        store.rewriteUnproven()
-        store.settle()
-        #expect(store.statistics.counts.rewritten == 0)
+        #expect(try store.reader.damageCount() == 0)
+        store.writer.rewriteUnproven()
+        store.writer.settle()
+        #expect(store.reader.statistics.counts.rewritten == 0)
         #expect(try store.root(of: prices) == till.root(of: prices))
     }
 }

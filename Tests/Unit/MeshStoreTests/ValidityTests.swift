@@ -11,20 +11,21 @@ import Testing
         let server = try await MenuServer()
         let store: Store = server.store
         defer { store.close() }
-        let soup: Validity = store.validity(of: try RecordKey("soup"), in: server.scope)
-        let cake: Validity = store.validity(of: try RecordKey("cake"), in: server.scope)
-        let access: Validity = store.accessValidity
+        let soup: Validity = store.reader.validity(of: try RecordKey("soup"), in: server.scope)
+        let cake: Validity = store.reader.validity(of: try RecordKey("cake"), in: server.scope)
+        let access: Validity = store.reader.accessValidity
         try await store.put(server.scope, "soup", "leek")
         #expect([soup.holds, cake.holds, access.holds] == [false, true, true])
-        store.dropCaches()
-        #expect([cake.holds, access.holds, store.accessValidity.holds] == [false, false, true])
+        store.reader.dropCaches()
+        #expect(
+            [cake.holds, access.holds, store.reader.accessValidity.holds] == [false, false, true])
     }
 
     @Test func `ends when too many keys are watched`() async throws {
         let server = try await MenuServer()
         defer { server.store.close() }
         let all: [Validity] = try (0...32_768).map {
-            server.store.validity(of: try RecordKey("k\($0)"), in: server.scope)
+            server.store.reader.validity(of: try RecordKey("k\($0)"), in: server.scope)
         }
         #expect(all.filter(\.holds).count == 1)
     }

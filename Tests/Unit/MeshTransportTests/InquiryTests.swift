@@ -16,11 +16,11 @@ import Testing
         let centre = mesh.identity("c", site: "hq", central: true)
         let store: Store = try mesh.store(centre)
         defer { store.close() }
-        let inquiries = Inquiries(store: store)
+        let inquiries = Inquiries(writer: store.writer)
         try await inquiries.send(Inquiry(number: 1, topic, subject: "b"), to: centre.certificate)
-        store.correctClock(by: -299_000)
+        store.writer.correctClock(by: -299_000)
         #expect(try inquiries.pending().count == 1)
-        store.correctClock(by: -301_000)
+        store.writer.correctClock(by: -301_000)
         #expect(try inquiries.pending().isEmpty == (topic == .releaseRights))
     }
 }

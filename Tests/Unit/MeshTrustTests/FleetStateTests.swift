@@ -115,18 +115,18 @@ import Testing
         }
         let (addition, removal) = (north(true, at: 1), north(false, at: 2))
         let store = try mesh.store(identity)
-        try store.certificates.add(carrier.identity.certificate)
+        try store.reader.certificates.add(carrier.identity.certificate)
         #expect(try await store.take(try message(removal, stamp: 1)).stored == 1)
         // The lower hash wins a fork, so try enough commits for one to displace the removal.
         for stamp: UInt64 in 1...64 {
             _ = try await store.take(carrier.fill(try message(addition, stamp: stamp).commits))
         }
-        Republisher(store: store).nextPass(now: Instant(nanoseconds: 0))?()
-        store.settle()
-        let rewritten = try store.get(RecordKey("\(removal.id)"), in: FleetChange.scope)
+        Republisher(writer: store.writer).nextPass(now: Instant(nanoseconds: 0))?()
+        store.writer.settle()
+        let rewritten = try store.reader.get(RecordKey("\(removal.id)"), in: FleetChange.scope)
         #expect(rewritten?.versions.map(\.dot.author.node) == [identity.certificate.node])
         store.close()
-        let state = try mesh.store(identity).fleet.state
+        let state = try mesh.store(identity).reader.fleet.state
         #expect(state.changes.count == 2 && state.groups(of: "s1") == ["north": false])
     }
 }

@@ -10,17 +10,17 @@ import MeshTrust
 import Testing
 
 @Suite struct `The test vectors for validating commits` {
-    @Test func `have the expected outcome, and store records only if accepted`() async throws
-    {
+    @Test func `have the expected outcome, and store records only if accepted`() async throws {
         let (all, mesh) = (try Vector.all(), try TestMesh())
         let vectors = all.filter { $0.format == "admission" }
         for vector in vectors {
             let store = try await server(mesh, given: all.filter { $0.name.contains("-given-") })
             defer { store.close() }
-            let before = store.lastPosition
+            let before = store.reader.lastPosition
             let outcome = try await store.take(CommitsMessage(decoding: vector.bytes))
             #expect(Self.answer(outcome) == vector.expect, "\(vector.name)")
-            #expect((store.lastPosition > before) == (vector.expect == "ok"), "\(vector.name)")
+            #expect(
+                (store.reader.lastPosition > before) == (vector.expect == "ok"), "\(vector.name)")
         }
         for refusal in Refusal.allCases where refusal != .unavailable && refusal != .malformed {
             #expect(vectors.contains { $0.expect == "refused \(refusal.rawValue)" }, "\(refusal)")
@@ -33,19 +33,22 @@ import Testing
         for vector in given {
             switch vector.format {
             case "certificate":
-                try store.certificates.add(Certificate(decoding: vector.bytes, root: mesh.root))
+                try store.reader.certificates.add(
+                    Certificate(decoding: vector.bytes, root: mesh.root))
             case "revocation":
-                store.revocations.add(try Revocation(decoding: vector.bytes, root: mesh.root)) {
+                store.writer.revocations.add(
+                    try Revocation(decoding: vector.bytes, root: mesh.root)
+                ) {
                     _ in
                 }
             default:
                 let name = try PolicyDocument(decoding: vector.bytes, root: mesh.root).namespace
                 let write = Write(.put, try NamespacePolicy.key(of: name), body: vector.bytes)
-                _ = try await store.write(
+                _ = try await store.writer.write(
                     WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
             }
         }
-        store.settle()
+        store.writer.settle()
         return store
     }
 

@@ -25,17 +25,18 @@ enum ApplyBench {
         var ratios: [Double] = []
         for run in 0..<runs {
             let store = try bed.store("\(bed.directory)/s\(run)", bed.identity("a"))
-            try store.certificates.add(author.certificate)
-            _ = try await store.ingest([try bed.policy(author)])
+            try store.reader.certificates.add(author.certificate)
+            _ = try await store.writer.ingest([try bed.policy(author)])
             let seconds = try await Measure.seconds {
                 for start in stride(from: 0, to: messages.count, by: 8) {
                     let part = Array(messages[start..<min(start + 8, messages.count)])
-                    for outcome in try await store.ingest(part) where outcome.refusal != nil {
+                    for outcome in try await store.writer.ingest(part) where outcome.refusal != nil
+                    {
                         fatalError("refused")
                     }
                 }
             }
-            guard store.statistics.counts.ingested == count + 1 else {
+            guard store.reader.statistics.counts.ingested == count + 1 else {
                 fatalError("records are missing")
             }
             store.close()

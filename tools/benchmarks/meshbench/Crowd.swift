@@ -178,7 +178,7 @@ final class Crowd: Sendable {
 
     /// Signs one order per server, then pushes them all. They are not in the shared store.
     private func sendOrders(_ members: [Member]) throws {
-        guard let policy = try store.policies.current(of: OrderLog.namespace) else {
+        guard let policy = try store.reader.policies.current(of: OrderLog.namespace) else {
             // The policy is still on its way from the centre.
             return DispatchQueue.global().asyncAfter(deadline: .now() + 0.1) { [feed] in
                 feed.yield(.orders)
@@ -210,12 +210,12 @@ final class Crowd: Sendable {
                 }
             case .ingest(let link, let ticket):
                 let feed = feed
-                store.ingest([ticket.received]) { result in
+                store.writer.ingest([ticket.received]) { result in
                     let outcome = (try? result.get().first) ?? .unavailable
                     feed.yield(.input(index, .ingested(link, ticket, outcome)))
                 }
             case .store(.compare(let link, var session, let turn)):
-                let outcome = try? store.consult {
+                let outcome = try? store.reader.consult {
                     let index = OrderIndex(base: $0, orders: member.orders)
                     if let turn { return try session.answer(turn, index) }
                     var first = SyncSession.Outcome()
@@ -226,7 +226,7 @@ final class Crowd: Sendable {
                 feed.yield(.input(index, .compared(link, session, result)))
             default:
                 if case .store(let request) = effect,
-                    let answer = StoreRequestHandler(store: store).respond(to: request)
+                    let answer = StoreRequestHandler(writer: store.writer).respond(to: request)
                 {
                     feed.yield(.input(index, answer))
                 }

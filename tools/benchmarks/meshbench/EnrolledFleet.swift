@@ -66,7 +66,7 @@ struct EnrolledFleet {
                     root: home.root, enrol: enrol, secrets: home.secrets, ticketSeed: key.seed,
                     ticket: ticket, seeds: []
                 ).certificate(node: node, linkKey: AgreementKey(secret: node.seed).publicKey)
-                try store.certificates.add(certificate.approved(by: enrol, in: mesh))
+                try store.reader.certificates.add(certificate.approved(by: enrol, in: mesh))
                 let report = ServerReport(
                     key: node, mesh: mesh, version: .init(incarnation: 1, counter: 1), content)
                 reports.append((certificate.node, report.encoded, .zero))
@@ -74,7 +74,7 @@ struct EnrolledFleet {
                 lines.append("\(Hex.encode(ticket.serial)) \(now) \(site) \(name) \(hash)\n")
             }
         }
-        try store.peers.save(reports: reports)
+        try store.reader.peers.save(reports: reports)
         return lines
     }
 
@@ -99,7 +99,7 @@ struct EnrolledFleet {
         }
         requests.append(WriteRequest(scope: FleetChange.scope, writes: changes))
         try await withThrowingTaskGroup(of: Void.self) { [store, requests] group in
-            for request in requests { group.addTask { _ = try await store.write(request) } }
+            for request in requests { group.addTask { _ = try await store.writer.write(request) } }
             try await group.waitForAll()
         }
     }

@@ -21,7 +21,7 @@ enum FleetBench {
         var reports: [(NodeID, [UInt8], Duration)] = []
         for number in 0..<servers {
             let one = bed.identity("till-\(number)", site: "s\(number / perSite)", central: false)
-            try store.certificates.add(one.certificate)
+            try store.reader.certificates.add(one.certificate)
             var content = ServerReport.Content()
             content.program = "0.1.0"
             content.disk = .init(free: 1 << 36, total: 1 << 38)
@@ -31,7 +31,7 @@ enum FleetBench {
                 content)
             reports.append((one.certificate.node, report.encoded, .seconds(number % 60)))
         }
-        try store.peers.save(reports: reports)
+        try store.reader.peers.save(reports: reports)
         store.close()
         let node = try Running(program, data)
         defer { node.stop() }

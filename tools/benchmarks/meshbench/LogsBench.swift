@@ -25,10 +25,10 @@ enum LogsBench {
         let writer = bed.identity("w")
         let policy = try bed.policy(writer)
         for store in [stores.0, stores.1] {
-            for known in [writer, stores.0.identity, stores.1.identity] {
-                try store.certificates.add(known.certificate)
+            for known in [writer, stores.0.reader.identity, stores.1.reader.identity] {
+                try store.reader.certificates.add(known.certificate)
             }
-            _ = try await store.ingest([policy])
+            _ = try await store.writer.ingest([policy])
         }
         for start in stride(from: 1, through: logs, by: 500) {
             let messages = try (start..<start + 500).map { number in
@@ -42,20 +42,20 @@ enum LogsBench {
                 ).0
             }
             for store in [stores.0, stores.1] {
-                for outcome in try await store.ingest(messages) where outcome.stored != 1 {
+                for outcome in try await store.writer.ingest(messages) where outcome.stored != 1 {
                     fatalError("refused")
                 }
             }
         }
-        for store in [stores.0, stores.1] { try store.consult { _ in } }
+        for store in [stores.0, stores.1] { try store.reader.consult { _ in } }
         var inStep: [Double] = []
         var afterWrite: [Double] = []
         for run in 0..<runs {
             inStep.append(try compare(stores, isInStep: true))
             let write = Write(.put, try RecordKey("w/\(run)"), body: [7])
-            _ = try await stores.0.write(WriteRequest(scope: bed.scope, writes: [write]))
+            _ = try await stores.0.writer.write(WriteRequest(scope: bed.scope, writes: [write]))
             afterWrite.append(try compare(stores, isInStep: false))
-            for chunk in try tails(stores.0) { _ = try await stores.1.ingest(chunk) }
+            for chunk in try tails(stores.0) { _ = try await stores.1.writer.ingest(chunk) }
         }
         stores.0.close()
         stores.1.close()
@@ -67,7 +67,7 @@ enum LogsBench {
 
     private static func tails(_ store: Store) throws -> [[CommitsMessage]] {
         let scope = Scope(namespace: "stock", audience: .all)
-        return [try store.streams.next(.tail(scope, store.author, after: 0)).messages]
+        return [try store.reader.streams.next(.tail(scope, store.reader.author, after: 0)).messages]
     }
 
     /// Runs one anti-entropy round, and returns the mean CPU milliseconds of the two sides.
@@ -76,12 +76,12 @@ enum LogsBench {
         var asking = SyncSession(role: .initiator, salt: salt) { _ in true }
         var answering = SyncSession(role: .responder, salt: salt) { _ in true }
         let begin = cpu()
-        var turn = try stores.0.consult { try asking.begin($0) }
+        var turn = try stores.0.reader.consult { try asking.begin($0) }
         while true {
-            let answer = try stores.1.consult {
+            let answer = try stores.1.reader.consult {
                 try answering.answer(try SyncTurn(decoding: turn.encoded), $0)
             }
-            let outcome = try stores.0.consult {
+            let outcome = try stores.0.reader.consult {
                 try asking.answer(try SyncTurn(decoding: answer.reply.encoded), $0)
             }
             if outcome.isInStep || outcome.reply.parts.isEmpty {

@@ -72,19 +72,20 @@ enum ReconcileBench {
                 identity, "w\(author)", count: perAuthor, bytes: 16, perCommit: 1000)
             if author == 0 { messages.insert(try bed.policy(identity), at: 0) }
             for store in [stores.0, stores.1] {
-                try store.certificates.add(identity.certificate)
+                try store.reader.certificates.add(identity.certificate)
                 for start in stride(from: 0, to: messages.count, by: 16) {
                     let part = Array(messages[start..<min(start + 16, messages.count)])
-                    for outcome in try await store.ingest(part) where outcome.refusal != nil {
+                    for outcome in try await store.writer.ingest(part) where outcome.refusal != nil
+                    {
                         fatalError("refused: \(String(describing: outcome.refusal))")
                     }
                 }
             }
         }
         for store in [stores.0, stores.1] {
-            try store.certificates.add(sides.0.certificate)
-            try store.certificates.add(sides.1.certificate)
-            try store.consult { _ in }
+            try store.reader.certificates.add(sides.0.certificate)
+            try store.reader.certificates.add(sides.1.certificate)
+            try store.reader.consult { _ in }
             store.close()
         }
     }
@@ -108,7 +109,7 @@ enum ReconcileBench {
                 return Write(
                     .put, try RecordKey(key), contentType: "text/plain", body: Array(side.utf8))
             }
-            _ = try await store.write(WriteRequest(scope: bed.scope, writes: writes))
+            _ = try await store.writer.write(WriteRequest(scope: bed.scope, writes: writes))
         }
     }
 
@@ -116,7 +117,7 @@ enum ReconcileBench {
         _ bed: Bed, _ stores: (Store, Store), _ paths: (String, String), _ count: Int, seed: UInt64
     ) throws {
         var generator = SeededGenerator(seed: seed)
-        let logs = try stores.0.consult { try $0.trie(of: bed.scope).states }.sorted {
+        let logs = try stores.0.reader.consult { try $0.trie(of: bed.scope).states }.sorted {
             $0.author < $1.author
         }
         var chosen: Set<Dot> = []
@@ -130,9 +131,13 @@ enum ReconcileBench {
             try rot(part, path)
             // The scrub finds and removes the corrupt records.
             var place = ScrubCursor.beginning
-            repeat { place = try store.scrubber.step(after: place).next } while place != .beginning
-            store.settle()
-            guard try store.damageCount() == part.count else { fatalError("damage was missed") }
+            repeat {
+                place = try store.reader.scrubber.step(after: place).next
+            } while place != .beginning
+            store.writer.settle()
+            guard try store.reader.damageCount() == part.count else {
+                fatalError("damage was missed")
+            }
         }
     }
 
@@ -163,18 +168,20 @@ enum ReconcileBench {
         var bytes = 0
         var trips = 0
         var found = 0
-        var turn = try first.consult { try asking.begin($0) }
+        var turn = try first.reader.consult { try asking.begin($0) }
         while true {
             let question = turn.encoded
             bytes += question.count
             trips += 1
-            let answer = try second.consult {
+            let answer = try second.reader.consult {
                 try answering.answer(try SyncTurn(decoding: question), $0)
             }
             found += size(answer.streams)
             let reply = answer.reply.encoded
             bytes += reply.count
-            let outcome = try first.consult { try asking.answer(try SyncTurn(decoding: reply), $0) }
+            let outcome = try first.reader.consult {
+                try asking.answer(try SyncTurn(decoding: reply), $0)
+            }
             found += size(outcome.streams)
             if outcome.isInStep || outcome.reply.parts.isEmpty { break }
             turn = outcome.reply

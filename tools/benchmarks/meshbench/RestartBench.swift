@@ -22,13 +22,14 @@ enum RestartBench {
         defer { bed.remove() }
         let (identity, path) = (bed.identity("till"), "\(bed.directory)/till")
         var store = try bed.store(path, identity)
-        _ = try await store.ingest([try bed.policy(identity)])
+        _ = try await store.writer.ingest([try bed.policy(identity)])
         let counters = NamespacePolicy(audience: .all, writers: .any, merge: .counter)
         let document = PolicyDocument(
             of: left.namespace, counters, created: 1, key: bed.enrol, mesh: bed.root.meshID)
         let define = Write(
             .put, try NamespacePolicy.key(of: left.namespace), body: document.encoded)
-        _ = try await store.write(WriteRequest(scope: NamespacePolicy.scope, writes: [define]))
+        _ = try await store.writer.write(
+            WriteRequest(scope: NamespacePolicy.scope, writes: [define]))
         var figures: [String: Any] = [:]
         for start in 1...(marks.last ?? 1) {
             store.close()
@@ -43,8 +44,8 @@ enum RestartBench {
             for round in 0..<writes {
                 // Use a new consumer each time, because its bookmark is cached until the next
                 // write.
-                _ = try store.bookmarks.make(
-                    at: store.lastPosition, of: "\(round)", since: store.damageMet
+                _ = try store.reader.bookmarks.make(
+                    at: store.reader.lastPosition, of: "\(round)", since: store.reader.damageMet
                 ) { $0 == Bed.scope }
             }
             let place = (Measure.cpuSeconds() - before) / Double(writes)
@@ -53,7 +54,7 @@ enum RestartBench {
                 "first_write_cpu_ms": Measure.rounded(first * 1000),
                 "later_write_cpu_ms": Measure.rounded(later * 1000),
                 "follower_place_cpu_ms": Measure.rounded(place * 1000),
-                "price_logs_compared": try store.consult {
+                "price_logs_compared": try store.reader.consult {
                     try $0.trie(of: Bed.scope).states.count
                 },
                 "file_kb": size / 1024,
@@ -68,7 +69,9 @@ enum RestartBench {
 
     /// The size of the messages that replicate the current writer generation to a peer.
     private static func told(_ store: Store, _ scope: Scope) throws -> Int {
-        try store.streams.next(.tail(scope, store.author, after: 0)).messages.reduce(0) {
+        try store.reader.streams.next(.tail(scope, store.reader.author, after: 0)).messages.reduce(
+            0
+        ) {
             $0 + $1.encoded.count
         }
     }
@@ -76,10 +79,10 @@ enum RestartBench {
     /// Updates a price and decrements a stock counter.
     private static func write(_ store: Store, _ start: Int) async throws {
         let price = Write(.put, try RecordKey("tea"), body: Array("\(start)".utf8))
-        _ = try await store.write(WriteRequest(scope: Bed.scope, writes: [price]))
+        _ = try await store.writer.write(WriteRequest(scope: Bed.scope, writes: [price]))
         let sold = Write(.increment(-1), try RecordKey("tea"))
         let name = Hex.encode(Sodium.random(8))
-        _ = try await store.write(
+        _ = try await store.writer.write(
             WriteRequest(
                 scope: left, writes: [sold],
                 idempotency: (name: name, request: Blake2b.hash(Array(name.utf8)))))

@@ -15,13 +15,14 @@ enum StartBench {
         let identity = try join(bed, data)
         let store = try bed.store("\(data)/mesh.sqlite", identity)
         let author = bed.identity("w")
-        try store.certificates.add(author.certificate)
+        try store.reader.certificates.add(author.certificate)
         var messages = try bed.log(author, "w", count: 1_000_000, bytes: 100, perCommit: 1000)
         messages.insert(try bed.policy(author), at: 0)
         for start in stride(from: 0, to: messages.count, by: 16) {
-            _ = try await store.ingest(Array(messages[start..<min(start + 16, messages.count)]))
+            _ = try await store.writer.ingest(
+                Array(messages[start..<min(start + 16, messages.count)]))
         }
-        let bytes = try store.diskBytes()
+        let bytes = try store.reader.diskBytes()
         store.close()
         var times: [Double] = []
         var reads: [Double] = []

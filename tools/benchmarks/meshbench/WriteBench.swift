@@ -64,7 +64,8 @@ enum WriteBench {
         let store = try bed.store("\(bed.directory)/\(name)", bed.identity(name), seal: seal)
         let key = try NamespacePolicy.key(of: bed.scope.namespace)
         let write = Write(.put, key, body: bed.document(bed.scope.namespace))
-        _ = try await store.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
+        _ = try await store.writer.write(
+            WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
         return store
     }
 
@@ -88,7 +89,7 @@ enum WriteBench {
         async throws
     {
         for index in 0..<count {
-            _ = try await store.write(
+            _ = try await store.writer.write(
                 WriteRequest(scope: bed.scope, writes: [try write(run, index)]))
         }
     }
@@ -105,7 +106,7 @@ enum WriteBench {
     private static func writeBatches(_ bed: Bed, _ store: Store, _ run: String) async throws {
         for start in stride(from: 0, to: 20_000, by: 1000) {
             let writes = try (start..<start + 1000).map { try write(run, $0) }
-            _ = try await store.write(WriteRequest(scope: bed.scope, writes: writes))
+            _ = try await store.writer.write(WriteRequest(scope: bed.scope, writes: writes))
         }
     }
 

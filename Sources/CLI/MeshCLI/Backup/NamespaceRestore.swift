@@ -30,9 +30,9 @@ struct NamespaceRestore {
         let (plan, counts) = try await StagingArea.withTemporary { staging in
             let backup = try open(input, in: staging, localKeys: localKeys)
             defer { backup.close() }
-            guard "\(backup.identity.root.meshID)" == server.meshId else {
+            guard "\(backup.reader.identity.root.meshID)" == server.meshId else {
                 throw Failure(
-                    "\(input.name) is from another mesh ('\(backup.identity.root.name)') than the server ('\(server.mesh)')"
+                    "\(input.name) is from another mesh ('\(backup.reader.identity.root.name)') than the server ('\(server.mesh)')"
                 )
             }
             let plan = try RestorePlan(namespace: namespace, in: staging.path)
@@ -72,13 +72,14 @@ struct NamespaceRestore {
         -> [(Scope, Counts)]
     {
         let policy = try await sharedPolicy(backup)
-        let held = try backup.scopes().filter { $0.namespace == namespace }.sorted()
+        let held = try backup.reader.scopes().filter { $0.namespace == namespace }.sorted()
         let wanted = policy.scope(of: namespace, site: options.site ?? ownSite)
         let scopes = held.filter {
             $0 == wanted || options.site == "*" && wanted.siteName != nil && $0.siteName != nil
         }
         if let site = wanted.siteName, options.site == "*" || scopes.isEmpty {
-            BackupCoverage(ticket: backup.identity.certificate.ticket).reportGap(selecting: site)
+            BackupCoverage(ticket: backup.reader.identity.certificate.ticket).reportGap(
+                selecting: site)
         }
         let others = held.filter { !scopes.contains($0) }
         if !others.isEmpty {
@@ -97,13 +98,15 @@ struct NamespaceRestore {
         for scope in scopes {
             var counts = Counts()
             let (erased, expired) = try await ScopeComparison(
-                backup: backup, client: client, scope: scope, prefix: options.prefix ?? "",
+                backup: backup.writer, client: client, scope: scope, prefix: options.prefix ?? "",
                 merge: policy.merge,
                 erasures: ErasureSet(erasures[scope] ?? [], of: scope, mesh: root.meshID)
             ).run { difference in
                 counts[difference.kind, default: 0] += 1
                 guard undoes(difference.kind) else { return }
-                for write in difference.writes { try plan.add(write, to: scope, from: backup) }
+                for write in difference.writes {
+                    try plan.add(write, to: scope, from: backup.reader)
+                }
             }
             for (count, cause) in [(erased, "erased"), (expired, "expired")] where count > 0 {
                 let keys = count == 1 ? "key" : "keys"
@@ -119,7 +122,7 @@ struct NamespaceRestore {
 
     /// The namespace's policy in the backup, if the server stores it in the same way.
     private func sharedPolicy(_ backup: Store) async throws -> NamespacePolicy {
-        guard let policy = try backup.policies.current(of: namespace) else {
+        guard let policy = try backup.reader.policies.current(of: namespace) else {
             throw Failure("the backup has no namespace '\(namespace)'", code: 4)
         }
         let views = try await client.namespaces().namespaces.filter { $0.name == namespace }

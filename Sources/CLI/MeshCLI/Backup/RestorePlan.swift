@@ -29,7 +29,7 @@ final class RestorePlan {
     }
 
     /// A file gets a batch of its own, because it is uploaded separately.
-    func add(_ write: BatchWrite, to scope: Scope, from backup: Store) throws {
+    func add(_ write: BatchWrite, to scope: Scope, from backup: StoreReader) throws {
         guard let head = write.fileHead else { return try add(write, site: scope.siteName) }
         guard try files.add(head, key: write.key, from: FileParts(of: scope, in: backup)) else {
             return Console.complain("leaving out '\(write.key)': the backup lacks its content")

@@ -34,7 +34,8 @@ struct ScopeComparison {
 
     private static let pageSize = 250
 
-    let backup: Store
+    /// The comparison waits for the writer, which records the corruption that reads have found.
+    let backup: StoreWriter
     let client: NodeClient
     let scope: Scope
     let prefix: String
@@ -67,7 +68,7 @@ struct ScopeComparison {
         }
         // A record that the backup lost to corruption would look like a key that was added later.
         backup.settle()
-        guard try backup.damageCount(in: scope) == 0 else {
+        guard try backup.reader.damageCount(in: scope) == 0 else {
             throw Failure(
                 "the backup lacks records of \(scope) that were corrupt; use another backup")
         }
@@ -75,7 +76,7 @@ struct ScopeComparison {
     }
 
     private func oldPage(after: String?) throws -> (page: [KeyValues], next: String?) {
-        let states = try backup.list(
+        let states = try backup.reader.list(
             scope, prefix: Array(prefix.utf8), after: after.map { try RecordKey($0) },
             limit: Self.pageSize)
         let page = states.map { state in

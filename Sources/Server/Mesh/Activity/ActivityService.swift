@@ -13,7 +13,7 @@ internal import MeshTrust
 /// Records and reports what a server did recently.
 package struct ActivityService: Sendable {
     let log: ActivityLog
-    let store: Store
+    let store: StoreReader
     let engine: EngineHandle
     let directory: String
     let logger: Logger

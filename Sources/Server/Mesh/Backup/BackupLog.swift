@@ -16,7 +16,7 @@ struct BackupLog: Sendable {
         var name: [UInt8] { Array(rawValue.utf8) }
     }
 
-    let store: Store
+    let store: StoreReader
     /// The seconds after which a backup is overdue; see `MeshConfiguration.backupMaxAge`.
     let limit: UInt64?
 

@@ -20,10 +20,10 @@ package struct BackupService: Sendable {
     /// A service manager may supply these as credentials instead.
     private static let secretFiles = ["node.key", "link.key", "mesh.secret"]
 
-    let storage: any NodeStorage
+    let storage: any StorageMaintenance
+    let store: StoreReader
     let configuration: MeshConfiguration
     let logger: Logger
-    private var store: Store { storage.store }
 
     /// Takes a snapshot with every write acknowledged so far. Blocks on the disk.
     package func begin(includingContent: Bool) async throws -> PendingBackup {

@@ -6,7 +6,7 @@ internal import MeshStore
 
 /// A snapshot that has yet to be sent.
 package struct PendingBackup: Sendable {
-    let store: Store
+    let store: StoreReader
     let logger: Logger
     /// Seconds since 1970.
     let time: Int
@@ -55,7 +55,7 @@ final class PacedArchive {
     private static let pauseFactor = 15
 
     private var encoder: ArchiveEncoder
-    private let store: Store
+    private let store: StoreReader
     private let write: ([UInt8]) async throws -> Void
     private var chunkStart = ContinuousClock.now
     private var transactions: Int
@@ -63,7 +63,7 @@ final class PacedArchive {
     private var busyUntil = ContinuousClock.now
     private(set) var sentCount = 0
 
-    init(time: Int, store: Store, write: @escaping ([UInt8]) async throws -> Void) {
+    init(time: Int, store: StoreReader, write: @escaping ([UInt8]) async throws -> Void) {
         encoder = ArchiveEncoder(time: time)
         self.store = store
         self.write = write

@@ -7,7 +7,7 @@ package import MeshTrust
 
 /// The change feed of a node: local writes and replicated ones, in the order of their arrival.
 public struct ChangeService: Sendable {
-    let store: Store
+    let store: StoreReader
     let hub: ChangeHub
 
     /// Returns the changes after a cursor, and then new ones as they arrive.

@@ -33,7 +33,7 @@ struct ConnectorRecord: Sendable {
     var status: ConnectorStatus?
 
     /// The namespaces that a bridge could use.
-    static func namespaces(in store: Store) throws -> [String] {
+    static func namespaces(in store: StoreReader) throws -> [String] {
         try store.cached(from: NamespacePolicy.scope) {
             let policies: [KnownPolicy] = try store.policies.all().filter {
                 $0.isCurrent && $0.policy.audience == .site && $0.policy.merge == .register
@@ -43,7 +43,7 @@ struct ConnectorRecord: Sendable {
     }
 
     /// Blocks on the disk.
-    static func all(in scope: Scope, of store: Store) throws -> [ConnectorRecord] {
+    static func all(in scope: Scope, of store: StoreReader) throws -> [ConnectorRecord] {
         let isDefault: Bool = scope.namespace == ConnectorKeys.defaultNamespace
         let prefix: [UInt8] = Array(ConnectorKeys.statusPrefix.utf8)
         // Most scopes have no such key, and this test reads none of their values.

@@ -23,7 +23,7 @@ struct ConnectorScan: Sendable {
     private var restsUntil = Duration.zero
 
     /// The connectors by site. Those of a sharded centre are listed under this server's shard.
-    func facts(at store: Store) -> [String: [ConnectorFacts]] {
+    func facts(at store: StoreReader) -> [String: [ConnectorFacts]] {
         var facts: [String: [ConnectorFacts]] = [:]
         for (scope, history) in histories.sorted(by: { $0.key.namespace < $1.key.namespace }) {
             guard let site = scope.siteName else { continue }
@@ -33,7 +33,7 @@ struct ConnectorScan: Sendable {
     }
 
     /// Blocks on the disk.
-    mutating func step(in store: Store, servers: [Certificate], clock: NodeClock) {
+    mutating func step(in store: StoreReader, servers: [Certificate], clock: NodeClock) {
         let namespaces: [String]? = Self.attempt(in: store) {
             try ConnectorRecord.namespaces(in: store)
         }
@@ -67,7 +67,7 @@ struct ConnectorScan: Sendable {
         }
     }
 
-    private mutating func read(_ scope: Scope, in store: Store, now: Duration) {
+    private mutating func read(_ scope: Scope, in store: StoreReader, now: Duration) {
         guard let site = scope.siteName, store.fleet.certificate.allows(.read, scope) else {
             return histories[scope] = nil
         }
@@ -81,7 +81,8 @@ struct ConnectorScan: Sendable {
     }
 
     /// Reports an error instead of throwing it, which would hide the server's other health facts.
-    private static func attempt<Value>(in store: Store, _ read: () throws -> Value) -> Value? {
+    private static func attempt<Value>(in store: StoreReader, _ read: () throws -> Value) -> Value?
+    {
         do { return try read() } catch StoreError.repairing {
             // The scope keeps its last facts, and the repair has its own issue.
         } catch {

@@ -42,7 +42,8 @@ final class ContentLane: Sendable {
 
     private static let heartbeatInterval = Duration.seconds(900)
 
-    let store: Store
+    let writer: StoreWriter
+    var store: StoreReader { writer.reader }
     let verifier = FileVerifier()
     /// The files that requests found corrupt, until the queue starts their repair.
     private let suspects = Mutex<[Digest: Set<Int>]>([:])
@@ -62,21 +63,23 @@ final class ContentLane: Sendable {
     private let nextHeartbeat: Mutex<Instant>
     private let closed: Flag
 
-    init(store: Store, settings: ContentSettings, logger: Logger, around: Surroundings) throws {
+    init(writer: StoreWriter, settings: ContentSettings, logger: Logger, around: Surroundings)
+        throws
+    {
         let closed = Flag()
         self.closed = closed
-        self.store = store
+        self.writer = writer
         self.around = around
         probeCommand = settings.probe
         nextHeartbeat = Mutex(around.now())
-        let records = ContentRecordReader(store: store, logger: logger) {
+        let records = ContentRecordReader(store: writer.reader, logger: logger) {
             closed.isSet.load(ordering: .relaxed)
         }
         worker = Mutex(
             try ContentWorker(
-                server: RolloutMember(store.fleet.certificate), settings: settings,
+                server: RolloutMember(writer.reader.fleet.certificate), settings: settings,
                 records: records, logger: logger, clock: around.now,
-                report: store.report(operation:error:)))
+                report: writer.reader.report(operation:error:)))
     }
 
     var served: [String: ServedChannel] { snapshot.withLock { $0.served } }
@@ -171,7 +174,7 @@ final class ContentLane: Sendable {
             audience: .site(certificate.ticket.site))
         let write = Write(
             .put, key, contentType: "application/octet-stream", body: ChannelProgress.encode(lines))
-        store.write(WriteRequest(scope: scope, writes: [write])) { result in
+        writer.write(WriteRequest(scope: scope, writes: [write])) { result in
             guard case .failure = result else { return }
             self.events.withLock { $0.add(.contentStatusUnwritten) }
             self.perform { $0.submit(.reportFailed) }
@@ -182,7 +185,7 @@ final class ContentLane: Sendable {
     private func writeEmptyRecord(_ key: String, in scope: Scope) {
         guard let key = try? RecordKey(key) else { return }
         let write = Write(.put, key, contentType: "text/plain")
-        store.write(WriteRequest(scope: scope, writes: [write])) { _ in }
+        writer.write(WriteRequest(scope: scope, writes: [write])) { _ in }
     }
 
     /// On a central server, writes the record by which sites know how recent their view is.

@@ -18,7 +18,7 @@ struct ContentRecordReader {
         ContentSpecification.freshNamespace, NamespacePolicy.meshNamespace,
     ]
 
-    private let store: Store
+    private let store: StoreReader
     private let logger: Logger
     private let isClosed: @Sendable () -> Bool
     private var position = FeedPosition.beginning
@@ -31,7 +31,7 @@ struct ContentRecordReader {
     /// The centre's latest heartbeat, and when it was read here.
     private(set) var heartbeat: (stamp: HybridTime, readAt: Instant)?
 
-    init(store: Store, logger: Logger, isClosed: @escaping @Sendable () -> Bool) {
+    init(store: StoreReader, logger: Logger, isClosed: @escaping @Sendable () -> Bool) {
         self.store = store
         self.logger = logger
         self.isClosed = isClosed

@@ -307,7 +307,7 @@ package struct ContentService: Sendable {
             .put, try SignedRelease.key(release.channel, release.number),
             contentType: ContentSpecification.contentType, body: signed.encoded)
         do {
-            _ = try await lane.store.write(WriteRequest(scope: scope, writes: [write]))
+            _ = try await lane.writer.write(WriteRequest(scope: scope, writes: [write]))
         } catch StoreError.exists {
             throw ContentError.notNewer(highest: release.number)
         }

@@ -95,7 +95,7 @@ struct ErasureHolders {
     private static let wireVersion: UInt8 = 3
     private static let lastReleaseWithoutCopies: String = "0.2.0"
 
-    private let store: Store
+    private let store: StoreReader
     private let partitions: PartitionService
     private let servers: [Server]
     private let sinks: ErasureSinks
@@ -150,7 +150,7 @@ struct ErasureHolders {
         let (ids, holders) = (set.ids, holders(of: scope))
         // Most servers have the same receipt.
         var confirmed: [ErasureReceipt?: Set<String>] = [nil: []]
-        let hasFiles: Bool = try Eraser(store).concernsFiles(scope)
+        let hasFiles: Bool = try Eraser.concernsFiles(scope, in: store)
         let entries = try holders.map { server in
             let receipts = ErasureReceipts(of: server.certificate, in: store)
             let receipt = try receipts.receipt(for: scope)

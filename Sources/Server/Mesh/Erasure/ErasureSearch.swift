@@ -13,7 +13,8 @@ struct ErasureSearch {
     /// The most log positions that are listed only as a precaution.
     private static let optionalPlacesMax = 64
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private let keys: [RecordKey]
     private let prefix: [UInt8]?
     private let scopes: [Scope]
@@ -21,8 +22,8 @@ struct ErasureSearch {
     private let forced: Scope?
 
     /// Error messages never quote a key, since they may be logged.
-    init(_ selection: ErasureSelection, in store: Store) throws {
-        self.store = store
+    init(_ selection: ErasureSelection, in writer: StoreWriter) throws {
+        self.writer = writer
         prefix = selection.prefix.map { Array($0.utf8) }
         keys = try Set((selection.keys ?? []).map { try RecordKey($0) }).sorted()
         guard (prefix == nil) != keys.isEmpty else {
@@ -34,11 +35,11 @@ struct ErasureSearch {
         guard (1...RecordKey.byteCountMax).contains(prefix?.count ?? 1) else {
             throw Problem(.badKey, "a prefix must have 1 to \(RecordKey.byteCountMax) bytes")
         }
-        let (name, resolver) = (selection.namespace, ScopeResolver(store: store))
+        let (name, resolver) = (selection.namespace, ScopeResolver(store: writer.reader))
         let isPerSite = try resolver.applicationPolicy(of: name).audience == .site
         let own = try resolver.scope(of: name, site: selection.site)
         // An earlier policy may have left records under another audience.
-        let stored = try store.scopes().filter { $0.namespace == name }
+        let stored = try writer.reader.scopes().filter { $0.namespace == name }
         guard let site = selection.site else {
             (scopes, forced) = (stored, isPerSite ? nil : own)
             return
@@ -64,7 +65,7 @@ struct ErasureSearch {
             }
             guard matches.keys > 0 || scope == forced else { continue }
             let heads = try store.read { try $0.heads(in: scope, limit: Erasure.placesMax) }
-            let misdated: [Dot] = try store.purges.misdatedPlaces(in: scope)
+            let misdated: [Dot] = try writer.purges.misdatedPlaces(in: scope)
             matches.places = try places.list(heads, misdated: misdated).map {
                 ErasurePreview.Place(
                     node: $0.author.node.description, life: String($0.author.life.value, radix: 16),

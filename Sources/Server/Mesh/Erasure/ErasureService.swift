@@ -13,7 +13,8 @@ internal import MeshTrust
 package struct ErasureService: Sendable {
     private static let listedMax = 1000
 
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let surveyor: FleetSurveyor
     let partitions: PartitionService
 
@@ -22,7 +23,7 @@ package struct ErasureService: Sendable {
         guard store.fleet.certificate.ticket.isCentral else {
             throw Problem(.notGranted, "only a central server accepts erasures; connect to one")
         }
-        var preview = try ErasureSearch(selection, in: store).run()
+        var preview = try ErasureSearch(selection, in: writer).run()
         let holders = try await ErasureHolders(surveyor, partitions: partitions)
         for index in preview.scopes.indices {
             guard let scope = Scope(preview.scopes[index].scope) else { continue }
@@ -55,7 +56,7 @@ package struct ErasureService: Sendable {
         if isNew {
             let write = Write(
                 .put, erasure.key, contentType: Erasure.contentType, body: erasure.encoded)
-            _ = try await store.write(WriteRequest(scope: home, writes: [write]))
+            _ = try await writer.write(WriteRequest(scope: home, writes: [write]))
         }
         return (try await status(of: erasure.id), isNew)
     }

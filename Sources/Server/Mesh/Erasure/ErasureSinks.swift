@@ -23,10 +23,10 @@ final class ErasureSinks {
         }
     }
 
-    private let store: Store
+    private let store: StoreReader
     private var sinks: [Scope: [ConnectorRecord]] = [:]
 
-    init(_ store: Store) { self.store = store }
+    init(_ store: StoreReader) { self.store = store }
 
     /// - Parameter isServed: whether a server of the site can still deliver the scope's erasures.
     func holders(of scope: Scope, erasures: ErasureSet, at site: String, isServed: Bool) throws

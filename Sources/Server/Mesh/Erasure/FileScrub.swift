@@ -12,7 +12,8 @@ struct FileScrub {
     /// The pause after a long read has blocked a step.
     private static let blockedPause = Duration.seconds(2)
 
-    let storage: any NodeStorage
+    let storage: any StorageMaintenance
+    let store: StoreReader
     let directory: DataDirectory
     let index: FieldIndex
     let activityLog: ActivityLog
@@ -25,12 +26,12 @@ struct FileScrub {
 
     /// Removes from this host's index what other hosts erased while they held the store's lease.
     func finishInherited() async throws {
-        if storage.store.leased != nil { try await IndexScrub(of: index.follower).run() }
+        if store.leased != nil { try await IndexScrub(of: index.follower).run() }
     }
 
     /// Records the erasures that this host has completed, so that `finishInherited` skips them.
     func noteConfirmed(_ scopes: [Scope]) {
-        storage.store.attempt("record an erasure in the query index") {
+        store.attempt("record an erasure in the query index") {
             try IndexScrub(of: index.follower).noteErased(Set(scopes.map(\.namespace)))
         }
     }

@@ -15,25 +15,26 @@ struct CopyWriter: Sendable {
     let copy: FileCopy
     private let head: FileHead
     private let scope: Scope
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
 
-    init(of head: FileHead, at name: KeyName, in store: Store) {
+    init(of head: FileHead, at name: KeyName, in writer: StoreWriter) {
         guard let copy = FileCopy(of: name.key, upload: head.upload, attempt: Sodium.random(8))
         else { preconditionFailure("the caller has checked the length of the key") }
-        (self.copy, self.head, self.scope, self.store) = (copy, head, name.scope, store)
+        (self.copy, self.head, self.scope, self.writer) = (copy, head, name.scope, writer)
     }
 
     /// Writes the open marker and the chunks.
     ///
     /// - Returns: The author of their log; nil if a new generation began or a chunk was lost.
     func save(chunk: (Int) throws -> [UInt8]) async throws -> Author? {
-        let author: Author? = try await store.write(mark(.open)).first?.dot?.author
-        try await withThrowingTaskGroup(of: Void.self) { [store] group in
+        let author: Author? = try await writer.write(mark(.open)).first?.dot?.author
+        try await withThrowingTaskGroup(of: Void.self) { [writer] group in
             for index in 0..<head.chunkCount {
                 if index >= Self.chunksInFlight { try await group.next() }
                 guard store.author == author else { break }
                 let request: WriteRequest = put(try chunk(index), at: copy.chunk(index))
-                group.addTask { _ = try await store.write(request) }
+                group.addTask { _ = try await writer.write(request) }
             }
             try await group.waitForAll()
         }
@@ -43,7 +44,8 @@ struct CopyWriter: Sendable {
 
     /// Marks the upload as closed. It does not wait, as a failure only delays garbage collection.
     func close() {
-        store.write(mark(.closed)) { [store] in store.report($0, of: "mark an upload as complete") }
+        writer.write(mark(.closed)) { [store] in store.report($0, of: "mark an upload as complete")
+        }
     }
 
     private func mark(_ state: FileCopy.State) -> WriteRequest {

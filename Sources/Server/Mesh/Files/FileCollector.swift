@@ -27,7 +27,8 @@ struct FileCollector: Sendable {
     /// The writer loads each chunk that it deletes.
     private static let deletionsPerWrite: Int = 16
 
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let uploads: ActiveUploads
     let engine: EngineHandle
     let grace: Duration
@@ -130,7 +131,7 @@ struct FileCollector: Sendable {
             hasSyncedWithCentre(since: since, node: node) || (isOverdue && online >= grace)
         else { return }
         do {
-            try await FileRecovery(file: file, parts: parts, store: store).run()
+            try await FileRecovery(file: file, parts: parts, writer: writer).run()
         } catch { store.report(operation: "recover a file", error: error) }
     }
 
@@ -185,7 +186,7 @@ struct FileCollector: Sendable {
             let writes: [Write] = keys[start...].prefix(Self.deletionsPerWrite).map {
                 Write(Write.Effect.delete, $0)
             }
-            _ = try await store.write(WriteRequest(scope: parts.scope, writes: writes))
+            _ = try await writer.write(WriteRequest(scope: parts.scope, writes: writes))
         }
     }
 }

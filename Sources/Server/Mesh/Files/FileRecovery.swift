@@ -12,7 +12,7 @@ internal import MeshStore
 struct FileRecovery: Sendable {
     let file: FileParts.BareHead
     let parts: FileParts
-    let store: Store
+    let writer: StoreWriter
 
     /// Writes nothing unless the whole content is still retained for undo.
     func run() async throws {
@@ -22,8 +22,8 @@ struct FileRecovery: Sendable {
         for index in 0..<file.head.chunkCount { hash.update(try chunk(index)[...]) }
         guard Hex.encode(hash.finish().array) == file.head.hash else { throw loss }
         let name = KeyName(scope: parts.scope, key: file.copy.owner)
-        let writer = CopyWriter(of: file.head, at: name, in: store)
-        if try await writer.save(chunk: chunk) != nil { writer.close() }
+        let copy = CopyWriter(of: file.head, at: name, in: writer)
+        if try await copy.save(chunk: chunk) != nil { copy.close() }
     }
 
     private func chunk(_ index: Int) throws -> [UInt8] {

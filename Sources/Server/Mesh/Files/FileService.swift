@@ -15,7 +15,7 @@ public struct FileService: Sendable {
 
     package let writer: FileWriter
     let reader: RecordReader
-    let store: Store
+    let store: StoreReader
 
     /// Stores a file. Returns when the acknowledgement level is reached or the wait has ended.
     ///

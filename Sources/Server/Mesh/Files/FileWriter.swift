@@ -14,13 +14,14 @@ package struct FileWriter: Sendable {
     /// Uploads leave this much disk space to other records.
     private static let diskReserve: Int = 64 << 20
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private let records: RecordWriter
     private let uploads: ActiveUploads
     private let space: SpoolSpace
 
-    init(store: Store, records: RecordWriter, uploads: ActiveUploads, directory: String) {
-        (self.store, self.records, self.uploads) = (store, records, uploads)
+    init(writer: StoreWriter, records: RecordWriter, uploads: ActiveUploads, directory: String) {
+        (self.writer, self.records, self.uploads) = (writer, records, uploads)
         space = SpoolSpace(
             directory: directory, subject: "the upload", bytesMax: .max, reserve: Self.diskReserve,
             refusal: MeshError(
@@ -59,15 +60,15 @@ package struct FileWriter: Sendable {
         // The head's ack covers the chunks only if the same writer generation wrote them. A pause
         // or a repair starts a new generation, and the chunks are then written again.
         for _ in 0..<Self.attemptsMax {
-            let writer = CopyWriter(of: head, at: name, in: store)
-            uploads.begin(writer.copy)
-            defer { uploads.end(writer.copy) }
+            let upload = CopyWriter(of: head, at: name, in: writer)
+            uploads.begin(upload.copy)
+            defer { uploads.end(upload.copy) }
             var unread: UploadSpool = spool
-            let author: Author? = try await writer.save { _ in try unread.nextChunk() }
+            let author: Author? = try await upload.save { _ in try unread.nextChunk() }
             guard let author else { continue }
             do {
                 let result: MeshWriteResult = try await records.submit(write.pinned(to: author))
-                if !isLog, store.author == author { writer.close() }
+                if !isLog, store.author == author { upload.close() }
                 return result
             } catch {
                 guard error.code == .busy, store.author != author else { throw error }

@@ -31,14 +31,14 @@ package final class ClientMonitor: Sendable {
 
     package static let slowNanoseconds: Int64 = RequestWatch.slowResponse.nanoseconds
 
-    private let store: Store
+    private let store: StoreReader
     private let disk: DiskMonitor
     private let clock: NodeClock
     private let tallies: Atomic<Int> = Atomic(0)
     private let tally: Mutex<RequestTally> = Mutex(RequestTally())
     private let state: Mutex<ClientFacts> = Mutex(ClientFacts())
 
-    init(store: Store, disk: DiskMonitor, clock: NodeClock) {
+    init(store: StoreReader, disk: DiskMonitor, clock: NodeClock) {
         self.store = store
         self.disk = disk
         self.clock = clock

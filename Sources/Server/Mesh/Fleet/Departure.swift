@@ -11,14 +11,14 @@ struct Departure: Sendable {
     /// The announcement needs this long to reach the peers before the sockets close.
     private static let lingerTime: Duration = .milliseconds(500)
 
-    let storage: any NodeStorage
+    let storage: any StorageMaintenance
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let directory: DataDirectory
     let engine: EngineHandle
     let partitions: PartitionService
     let state: DepartureState
     let lifecycle: Lifecycle
-
-    private var store: Store { storage.store }
 
     /// Writes are refused meanwhile, because one after the last anti-entropy round would be lost.
     ///
@@ -31,10 +31,11 @@ struct Departure: Sendable {
         do {
             if !isForced, store.identity.certificate.ticket.isCentral, partitions.map.isPartitioned
             {
-                let handOver = PartitionHandOver(store: store, engine: engine, service: partitions)
+                let handOver = PartitionHandOver(
+                    writer: writer, engine: engine, service: partitions)
                 target = try await handOver.run().joined(separator: ", ")
             } else {
-                store.refuseWrites(true)
+                writer.refuseWrites(true)
                 target = await name(of: try await handOver(isForced: isForced))
             }
             // After a forced departure, the rows may be the only copy of something.
@@ -45,7 +46,7 @@ struct Departure: Sendable {
         } catch {
             engine.post(.stay)
             state.end(hasLeft: false)
-            store.refuseWrites(false)
+            writer.refuseWrites(false)
             throw MeshError(.notHandedOver, "\(error)")
         }
         state.end(hasLeft: true)
@@ -57,7 +58,7 @@ struct Departure: Sendable {
 
     private func handOver(isForced: Bool) async throws -> NodeID? {
         // Jobs run in order, so every accepted write is stored once this one returns.
-        do { _ = try await store.ingest([]) } catch { if !isForced { throw error } }
+        do { _ = try await writer.ingest([]) } catch { if !isForced { throw error } }
         if !isForced { try await requireEscrowOwnersLinked() }
         // No peer syncs a group that this site has left, so only its unsent records matter.
         let unsent = await engine.snapshot().unsent ?? [:]
@@ -81,7 +82,7 @@ struct Departure: Sendable {
         let linked = Set(await engine.snapshot().peers.map(\.certificate.node))
         let own: NodeID = store.identity.certificate.node
         let absent = try store.deposits.wards().filter {
-            $0 != own && !linked.contains($0) && !store.revocations.isRevoked($0)
+            $0 != own && !linked.contains($0) && !store.revoked.contains($0)
         }
         if absent.isEmpty { return }
         let names: String = absent.map { $0.description.prefix(8) }.sorted().joined(separator: ", ")

@@ -11,7 +11,7 @@ internal import MeshTrust
 
 /// Serves `meshctl why`: diagnoses a server, scope, namespace, address or connector by its name.
 struct WhyService {
-    let store: Store
+    let store: StoreReader
     let survey: HealthSurvey
 
     private var diagnosis: Diagnosis { Diagnosis(survey.assessment) }

@@ -22,7 +22,7 @@ package struct DiscardTransfer: Sendable {
     }
 
     private let fleet: FleetService
-    private var store: Store { fleet.inquiries.store }
+    private var store: StoreReader { fleet.surveyor.fleet.store }
 
     package init(_ fleet: FleetService) { self.fleet = fleet }
 
@@ -46,10 +46,10 @@ package struct DiscardTransfer: Sendable {
                 }
             }
         }
-        guard Inquiries(store: store).maySend else {
+        guard Inquiries.maySend(store.identity.certificate) else {
             throw Problem(.forbidden, "only a central server can query others; run this there")
         }
-        guard !store.revocations.isRevoked(target) else {
+        guard !store.revoked.contains(target) else {
             throw Problem(
                 .badQuery, "\(server) is revoked; name a server that reported the incident")
         }

@@ -13,7 +13,7 @@ struct DownloadWaitLog: Sendable {
     private var stored: [String: DownloadWait]?
 
     /// Blocks on the disk at the first call, and when a wait begins or ends.
-    mutating func update(_ overview: ContentOverview, in store: Store) throws {
+    mutating func update(_ overview: ContentOverview, in store: StoreReader) throws {
         let last: [String: DownloadWait] = try stored ?? Self.load(from: store)
         let now: UInt64 = store.milliseconds / 1000
         var waits: [String: DownloadWait] = [:]
@@ -29,7 +29,7 @@ struct DownloadWaitLog: Sendable {
         stored = waits
     }
 
-    private static func load(from store: Store) throws -> [String: DownloadWait] {
+    private static func load(from store: StoreReader) throws -> [String: DownloadWait] {
         guard let note = try store.notes.all(.download).first else { return [:] }
         return store.attempt("read the wait for content.hours") {
             try JSONDecoder().decode([String: DownloadWait].self, from: Data(note.value))

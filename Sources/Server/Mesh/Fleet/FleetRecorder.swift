@@ -17,12 +17,12 @@ final class FleetRecorder: Sendable {
     private let results = AsyncStream.makeStream(
         of: (FleetReceipt, SeedSelection).self, bufferingPolicy: .bufferingNewest(1))
 
-    private let fleet: FleetChanges
+    private let writer: StoreWriter
     private let directory: DataDirectory
     private let logger: Logger
 
-    init(fleet: FleetChanges, directory: DataDirectory, logger: Logger) {
-        (self.fleet, self.directory, self.logger) = (fleet, directory, logger)
+    init(writer: StoreWriter, directory: DataDirectory, logger: Logger) {
+        (self.writer, self.directory, self.logger) = (writer, directory, logger)
     }
 
     func add(_ receipt: FleetReceipt, _ seeds: SeedSelection) {
@@ -31,12 +31,14 @@ final class FleetRecorder: Sendable {
 
     /// Runs until it is cancelled. Blocks on the disk.
     func run() async {
+        let fleet = writer.reader.fleet
         for await (receipt, seeds) in results.stream where !receipt.isEmpty {
             while !Task.isCancelled {
                 do {
                     try SeedFiles(directory)
                         .save(proven: seeds.proven, candidates: seeds.candidates)
-                    guard try await fleet.record(receipt) else { break }
+                    guard let request = try fleet.request(recording: receipt) else { break }
+                    _ = try await writer.write(request)
                     logger.log(
                         .fleetChanged, "Applied a change of groups or seeds",
                         metadata: [

@@ -15,11 +15,14 @@ package import MeshTrust
 public struct FleetService: Sendable {
     let surveyor: HealthSurveyor
     let readiness: ReadinessCheck
+    /// Inquiries and their responses are records.
+    let writer: StoreWriter
     let inquiryState = InquiryState()
     private var sharedSurvey: SharedSurvey?
-    private var store: Store { surveyor.fleet.store }
+    private var store: StoreReader { surveyor.fleet.store }
 
-    init(surveyor: HealthSurveyor, readiness: ReadinessCheck) {
+    init(surveyor: HealthSurveyor, readiness: ReadinessCheck, writer: StoreWriter) {
+        self.writer = writer
         (self.surveyor, self.readiness) = (surveyor, readiness)
     }
 

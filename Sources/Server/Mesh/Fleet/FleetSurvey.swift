@@ -21,7 +21,7 @@ struct FleetSurvey {
     private static let recently = Duration.seconds(60)
 
     private let surveyor: FleetSurveyor
-    private var store: Store { surveyor.store }
+    private var store: StoreReader { surveyor.store }
     let snapshot: NodeSnapshot
     /// All servers, this one included, by site and name.
     private(set) var servers: [Server] = []
@@ -115,7 +115,7 @@ struct FleetSurvey {
         let standing = ServerStanding(
             name: ticket.node, site: ticket.site, member, exchange, peer: link,
             reports: snapshot.reports, node: id,
-            isRevoked: store.revocations.isRevoked(certificate),
+            isRevoked: store.revoked.contains(certificate),
             overdue: snapshot.overdue,
             undelivered: ticket.isCentral && ticket.serves(site: store.site) ? unsent : nil,
             now: now)

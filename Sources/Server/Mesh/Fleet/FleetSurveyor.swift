@@ -5,7 +5,7 @@ internal import MeshTrust
 
 /// What a `FleetSurvey`, the snapshot of all known servers, reads from.
 struct FleetSurveyor: Sendable {
-    let store: Store
+    let store: StoreReader
     let engine: EngineHandle
     let isDiscovering: Bool
     let listenPort: Int

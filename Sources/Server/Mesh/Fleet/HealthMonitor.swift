@@ -31,7 +31,7 @@ package struct HealthMonitor: Sendable {
     /// Hashing a large release keeps the content queue busy for longer than a check may take.
     private static let contentTimeout = Duration.seconds(3)
 
-    private let store: Store
+    private let store: StoreReader
     private let contentService: ContentService
     private let engine: EngineHandle
     private let clock: NodeClock
@@ -39,7 +39,7 @@ package struct HealthMonitor: Sendable {
     private let state = HealthMonitorState()
 
     init(
-        store: Store, content: ContentService, engine: EngineHandle, clock: NodeClock,
+        store: StoreReader, content: ContentService, engine: EngineHandle, clock: NodeClock,
         backups: BackupLog
     ) {
         self.backups = backups
@@ -147,7 +147,7 @@ package struct HealthMonitor: Sendable {
     }
 
     private func read<Value: Sendable>(
-        _ body: @escaping @Sendable (Store) throws -> Value
+        _ body: @escaping @Sendable (StoreReader) throws -> Value
     ) async throws -> Value {
         try await withCheckedThrowingContinuation { continuation in
             state.queue.async { continuation.resume(with: Result { try body(store) }) }

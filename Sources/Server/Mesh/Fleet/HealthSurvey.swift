@@ -66,7 +66,7 @@ struct HealthSurvey: Sendable {
         let wall = ActivityLog.nowMilliseconds
         var facts = HealthFacts(own: fleet.own)
         (facts.now, facts.wallSeconds) = (snapshot.at, wall / 1000)
-        if store.revocations.isRevoked(certificate) {
+        if store.revoked.contains(certificate) {
             facts.own.standing.state = .revoked
             facts.own.revocationReason =
                 stored.revocationReason(of: certificate)
@@ -102,7 +102,7 @@ struct HealthSurvey: Sendable {
             (name($0.second), $0.first.node, $0.second.node)
         }
         (facts.isReplaced, facts.isCopied) = (snapshot.successor != nil, snapshot.hasTwin)
-        facts.forked = stored.forked.filter { !store.revocations.isRevoked($0.node) }.map {
+        facts.forked = stored.forked.filter { !store.revoked.contains($0.node) }.map {
             author in
             fleet.servers.first { $0.facts.id == author.node }?.facts.name ?? "\(author)"
         }

@@ -15,7 +15,7 @@ struct IncidentScan: Sendable {
     private var seen: IncidentLog.Revisions?
 
     /// This blocks on the disk.
-    mutating func step(in store: Store) throws {
+    mutating func step(in store: StoreReader) throws {
         let log: IncidentLog = IncidentLog(store)
         let current: IncidentLog.Revisions = log.revisions
         var sites: [String] = current.bySite.filter { seen?.bySite[$0.key] != $0.value }.map(\.key)
@@ -28,7 +28,7 @@ struct IncidentScan: Sendable {
             let open = Dictionary(grouping: all.filter { $0.acknowledgedAt == nil }, by: \.server)
             let found: [HealthIssue] = try open.sorted { $0.key < $1.key }.map { server, list in
                 HealthIssue(
-                    .incident, try IncidentService(store: store).name(of: server),
+                    .incident, try IncidentLog(store).name(of: server),
                     with: [
                         .count: .count(list.count), .cause: Self.joined(list.map(\.kind.rawValue)),
                         .namespace: Self.joined(list.flatMap(\.items).map(\.scope.namespace)),

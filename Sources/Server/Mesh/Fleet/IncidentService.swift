@@ -15,7 +15,8 @@ package struct IncidentService: Sendable {
     /// The search for the keys of records that are gone reads this many keys of a scope.
     private static let searchedKeysMax: Int = 100_000
 
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private var log: IncidentLog { IncidentLog(store) }
 
     package func list(site: String?) async throws(MeshError) -> IncidentsView {
@@ -48,13 +49,9 @@ package struct IncidentService: Sendable {
                 open.acknowledgedAt = max(1, store.milliseconds)
                 return open
             }
-            if let request { _ = try await store.write(request) }
+            if let request { _ = try await writer.write(request) }
             return try view(try find(id, at: filed.site))
         }
-    }
-
-    func name(of server: NodeID) throws -> String {
-        try log.ticket(of: server).map { "\($0.site)/\($0.node)" } ?? server.description
     }
 
     private func all(at site: String?) throws -> [Filed] {
@@ -113,10 +110,10 @@ package struct IncidentService: Sendable {
         let incident: Incident = filed.incident
         var view: IncidentView = IncidentView(
             id: incident.id, kind: incident.kind.rawValue, site: filed.site,
-            server: try name(of: incident.server), count: incident.count,
+            server: try log.name(of: incident.server), count: incident.count,
             complete: incident.isCountComplete, noticed: incident.noticed,
             acknowledged: incident.acknowledgedAt, message: Self.message(incident.kind))
-        view.reporters = try incident.reporters.map(name).sorted()
+        view.reporters = try incident.reporters.map(log.name).sorted()
         return view
     }
 

@@ -13,20 +13,19 @@ struct Inquiries {
     /// Older requests to release rights are ignored. This exceeds the uncorrected clock error.
     private static let releaseAgeMaxMilliseconds: UInt64 = 300_000
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
 
-    init(store: Store) { self.store = store }
+    init(writer: StoreWriter) { self.writer = writer }
 
     private static func scope(of site: String) -> Scope {
         Scope(namespace: Inquiry.namespace, audience: .site(site))
     }
 
     /// Only the centre's servers, which may write the mesh's policies, may send requests.
-    private static func maySend(_ certificate: Certificate) -> Bool {
+    static func maySend(_ certificate: Certificate) -> Bool {
         certificate.allows(.write, NamespacePolicy.scope)
     }
-
-    var maySend: Bool { Self.maySend(store.identity.certificate) }
 
     func send(_ inquiry: Inquiry, to certificate: Certificate) async throws {
         try await write(
@@ -75,6 +74,6 @@ struct Inquiries {
 
     private func write(_ key: RecordKey, _ body: [UInt8], of site: String) async throws {
         let write = Write(.put, key, contentType: Inquiry.contentType, body: body)
-        _ = try await store.write(WriteRequest(scope: Self.scope(of: site), writes: [write]))
+        _ = try await writer.write(WriteRequest(scope: Self.scope(of: site), writes: [write]))
     }
 }

@@ -36,7 +36,7 @@ private struct NodeMetrics {
     let readiness: ReadinessCheck
     let health: HealthSurvey
 
-    private var store: Store { surveyor.fleet.store }
+    private var store: StoreReader { surveyor.fleet.store }
     private var survey: FleetSurvey { health.fleet }
 
     func all() async -> [Metric] {
@@ -127,7 +127,7 @@ private struct NodeMetrics {
                 value: store.statistics.refusedJobs.load(ordering: .relaxed)),
             .counter(
                 "store_rotten_pages_total", "Database pages that failed their checksum.",
-                value: store.rottenPageCount),
+                value: store.pages?.rottenPageCount ?? 0),
         ]
     }
 

@@ -18,7 +18,7 @@ final class InquiryState: Sendable {
 
 extension FleetService {
     package var inquiries: RemoteInquiries {
-        RemoteInquiries(store: surveyor.fleet.store, fleet: self)
+        RemoteInquiries(writer: writer, fleet: self)
     }
 }
 
@@ -33,7 +33,8 @@ package struct RemoteInquiries: Sendable {
     /// Leaves room for the header of the record that carries a reply.
     private static let replyBytesMax = Record.bodyBytesMax - 64
 
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let fleet: FleetService
 
     /// Sets the source of the log lines for the topic `logs`.
@@ -56,7 +57,7 @@ package struct RemoteInquiries: Sendable {
         }
         let target = try await fleet.certificate(of: server)
         if target.node == own.node { return await reply(to: topic, subject) }
-        guard Inquiries(store: store).maySend else {
+        guard Inquiries.maySend(store.identity.certificate) else {
             throw Problem(.forbidden, "only a central server can query others; run this there")
         }
         let inquiry = Inquiry(number: .random(in: .min ... .max), topic, subject: subject)
@@ -73,9 +74,9 @@ package struct RemoteInquiries: Sendable {
             try await Task.sleep(for: Self.pollInterval)
         }
         defer { state.open.withLock { _ = $0.remove(target.node) } }
-        try await Inquiries(store: store).send(inquiry, to: target)
+        try await Inquiries(writer: writer).send(inquiry, to: target)
         while ContinuousClock.now < deadline {
-            if let answer = try Inquiries(store: store).response(from: target),
+            if let answer = try Inquiries(writer: writer).response(from: target),
                 answer.number == inquiry.number
             {
                 return (answer.status, answer.body)
@@ -85,7 +86,7 @@ package struct RemoteInquiries: Sendable {
         if inquiry.topic == .releaseRights {
             // This supersedes the request, which could otherwise take effect minutes later.
             let harmless = Inquiry(number: inquiry.number, .rights, subject: "")
-            try await Inquiries(store: store).send(harmless, to: target)
+            try await Inquiries(writer: writer).send(harmless, to: target)
         }
         throw Problem(.unanswered, "\(name) did not respond within 10 s (run: meshctl why \(name))")
     }
@@ -98,12 +99,12 @@ package struct RemoteInquiries: Sendable {
         else { return }
         for await _ in wakes {
             for (asker, inquiry) in store.attempt(
-                "read the centre's queries", { try Inquiries(store: store).pending() }) ?? []
+                "read the centre's queries", { try Inquiries(writer: writer).pending() }) ?? []
             {
                 let (status, body) = await reply(to: inquiry.topic, inquiry.subject)
                 let answer = Inquiry.Answer(number: inquiry.number, status: status, body: body)
                 await store.attempt("respond to the centre's query") {
-                    try await Inquiries(store: store).respond(to: asker, with: answer)
+                    try await Inquiries(writer: writer).respond(to: asker, with: answer)
                 }
             }
             try? await Task.sleep(for: .milliseconds(250))
@@ -118,10 +119,10 @@ package struct RemoteInquiries: Sendable {
                 case .why: try MeshJSON.encode(try await fleet.why(subject))
                 case .discovery: try MeshJSON.encode(try await fleet.discovery())
                 case .logs: try MeshJSON.encode(logLines)
-                case .rights: try MeshJSON.encode(try await RightsService(store: store).site())
+                case .rights: try MeshJSON.encode(try await RightsService(writer: writer).site())
                 case .discarded: try MeshJSON.encode(try DiscardTransfer(fleet).chunk(for: subject))
                 case .releaseRights:
-                    try MeshJSON.encode(try await RightsService(store: store).release(subject))
+                    try MeshJSON.encode(try await RightsService(writer: writer).release(subject))
                 }
             guard body.count < Self.replyBytesMax else {
                 throw Problem(

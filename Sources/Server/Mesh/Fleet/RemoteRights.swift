@@ -12,7 +12,7 @@ internal import MeshTrust
 /// neighbour from a broken uplink.
 package struct RemoteRights: Sendable {
     private let inquiries: RemoteInquiries
-    private var store: Store { inquiries.store }
+    private var store: StoreReader { inquiries.writer.reader }
 
     package init(_ fleet: FleetService) { inquiries = fleet.inquiries }
 
@@ -24,7 +24,7 @@ package struct RemoteRights: Sendable {
 
     /// Returns nil unless this server is central and the name has another site in it.
     package func release(_ server: String) async throws -> RemoteInquiries.Reply? {
-        guard Inquiries(store: store).maySend, server.contains("/"),
+        guard Inquiries.maySend(store.identity.certificate), server.contains("/"),
             !server.hasPrefix("\(store.site)/")
         else { return nil }
         let dead: Certificate = try await inquiries.fleet.certificate(of: server)
@@ -50,7 +50,7 @@ package struct RemoteRights: Sendable {
     private func ask(
         _ topic: Inquiry.Topic, at site: String, about subject: NodeID?
     ) async throws -> RemoteInquiries.Reply {
-        guard Inquiries(store: store).maySend else {
+        guard Inquiries.maySend(store.identity.certificate) else {
             throw Problem(.forbidden, "only a central server can query other sites; run this there")
         }
         let servers: [RightsDirectory.Server] = store.rights.directory.servers(of: site)

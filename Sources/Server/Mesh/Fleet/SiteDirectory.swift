@@ -11,16 +11,17 @@ internal import MeshTrust
 ///
 /// Every method may read the database.
 package struct SiteDirectory: Sendable {
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let engine: EngineHandle
 
     /// The site's servers: this one first, then the reachable ones.
     package func servers() async throws -> ServersView {
         let (own, site) = (store.identity.certificate.node, store.site)
         let members = await engine.snapshot().members
-        let addresses = try SiteAddresses(store: store).all()
+        let addresses = try SiteAddresses(writer: writer).all()
         let servers = try store.certificates.latest().filter {
-            $0.ticket.site == site && !store.revocations.isRevoked($0)
+            $0.ticket.site == site && !store.revoked.contains($0)
         }.map { certificate in
             let id = certificate.node
             let state = id == own ? .alive : members[id]?.state ?? .away
@@ -37,7 +38,7 @@ package struct SiteDirectory: Sendable {
 
     /// The URLs that the site's servers have published.
     package func urls() throws -> [String] {
-        try SiteAddresses(store: store).all().values.flatMap(\.urls)
+        try SiteAddresses(writer: writer).all().values.flatMap(\.urls)
     }
 
     /// Whether this server has taken the name of an earlier one.
@@ -51,6 +52,6 @@ package struct SiteDirectory: Sendable {
 
     /// Publishes this server's URLs to its site, unless they are unchanged.
     package func publish(_ urls: [String]) async throws {
-        try await SiteAddresses(store: store).advertise(AppAddresses(urls))
+        try await SiteAddresses(writer: writer).advertise(AppAddresses(urls))
     }
 }

@@ -25,7 +25,7 @@ struct StoredFacts: Sendable {
     init() {}
 
     /// Blocks on the disk.
-    init(_ store: Store, after last: StoredFacts) throws {
+    init(_ store: StoreReader, after last: StoredFacts) throws {
         certificates = try store.certificates.latest()
         connectors = last.connectors
         stock = last.stock
@@ -41,9 +41,9 @@ struct StoredFacts: Sendable {
         databaseBytes = try store.diskBytes()
         standbys = try store.leased?.standbys()
         // There may be thousands of revocations, so they are reread only if this count changes.
-        revokedCount = certificates.count { store.revocations.isRevoked($0) }
+        revokedCount = certificates.count { store.revoked.contains($0) }
         revocations =
-            revokedCount == last.revokedCount ? last.revocations : try store.revocations.all()
+            revokedCount == last.revokedCount ? last.revocations : try store.allRevocations()
     }
 
     func revocationReason(of certificate: Certificate) -> String? {

@@ -20,7 +20,7 @@ struct StrandedStockScan: Sendable {
     private var waitingSince: Instant?
 
     /// Blocks on the disk.
-    mutating func step(in store: Store, now: Instant) throws {
+    mutating func step(in store: StoreReader, now: Instant) throws {
         let directory: RightsDirectory = store.rights.directory
         let reporter: NodeID? = directory.members.first { !$0.isUnreachable }?.node
         var current: [UInt64: UInt64] =

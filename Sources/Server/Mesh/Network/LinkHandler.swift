@@ -18,7 +18,7 @@ internal import Synchronization
 final class LinkHandler: Sendable {
     private let connections: LinkTable
     private let backlog = Mutex(Backlog())
-    private let store: Store
+    private let store: StoreReader
     private let engine: EngineHandle
     private let content: ContentLane
     private let partitions: PartitionService
@@ -28,7 +28,7 @@ final class LinkHandler: Sendable {
     private let logger: Logger
 
     init(
-        _ connections: LinkTable, store: Store, engine: EngineHandle, content: ContentLane,
+        _ connections: LinkTable, store: StoreReader, engine: EngineHandle, content: ContentLane,
         partitions: PartitionService, discovery: Discovery, configuration: MeshConfiguration,
         counters: NodeCounters, logger: Logger
     ) {
@@ -94,7 +94,7 @@ final class LinkHandler: Sendable {
         connections.add(connection, as: link)
         discovery.clearOutdated("\(peer.certificate.ticket.site)/\(peer.certificate.ticket.node)")
         if own.isApproved, peer.certificate.isApproved,
-            !store.revocations.isRevoked(peer.certificate)
+            !store.revoked.contains(peer.certificate)
         {
             content.linkUp(link.number, peer.certificate)
             if own.ticket.isCentral, peer.certificate.ticket.isCentral {

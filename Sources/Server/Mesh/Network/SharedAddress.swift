@@ -27,7 +27,8 @@ struct SharedAddress {
     /// After failing to configure the address, a server leaves it to others for this long.
     private static let longPause = Duration.seconds(30)
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private let engine: EngineHandle
     private let readiness: ReadinessCheck
     private let clock: NodeClock
@@ -44,13 +45,13 @@ struct SharedAddress {
 
     /// Returns nil if `text` is not an IP address.
     init?(
-        _ text: String, store: Store, engine: EngineHandle, readiness: ReadinessCheck,
+        _ text: String, writer: StoreWriter, engine: EngineHandle, readiness: ReadinessCheck,
         clock: NodeClock, logger: Logger
     ) {
         guard let address = IPAddress(text) else { return nil }
-        (self.address, self.text, self.store, self.engine) = (address, text, store, engine)
+        (self.address, self.text, self.writer, self.engine) = (address, text, writer, engine)
         (self.readiness, self.clock, self.logger) = (readiness, clock, logger)
-        duty = AddressDuty(of: store.fleet.certificate.node)
+        duty = AddressDuty(of: writer.reader.fleet.certificate.node)
     }
 
     /// Takes part in the election until the task is cancelled.
@@ -60,12 +61,12 @@ struct SharedAddress {
             case .hold:
                 if hold() { break }
                 await store.attempt("release the shared address") {
-                    try await SiteAddresses(store: store).release(text)
+                    try await SiteAddresses(writer: writer).release(text)
                 }
             case .claim:
                 guard hold() else { break }
                 await store.attempt("claim the shared address") {
-                    try await SiteAddresses(store: store).claim(text)
+                    try await SiteAddresses(writer: writer).claim(text)
                 }
             case .leave: leave()
             }
@@ -78,7 +79,7 @@ struct SharedAddress {
         let own = store.fleet.certificate.node
         let holder =
             store.attempt("read the holder of the shared address") {
-                try SiteAddresses(store: store).holder(of: text)
+                try SiteAddresses(writer: writer).holder(of: text)
             } ?? nil
         let isBarred = ContinuousClock.now < barredUntil
         if holder == own {
@@ -90,7 +91,7 @@ struct SharedAddress {
             return AddressDuty.View(holder: holder, present: present, isReady: true)
         }
         let addresses = store.attempt("read the site's addresses") {
-            try SiteAddresses(store: store).all()
+            try SiteAddresses(writer: writer).all()
         }
         let members = (addresses ?? [:]).filter { _, said in
             said.urls.contains {

@@ -56,37 +56,41 @@ final class NodeParts: Sendable {
             hasConfiguredSeeds: !configuration.seeds.isEmpty)
         lifecycle = Lifecycle(clock: clock)
         identity = IdentityUpdater(
-            directory: configuration.directory, storage: storage, files: files,
+            directory: configuration.directory, storage: storage, store: store.reader, files: files,
             lifecycle: lifecycle, counters: counters, logger: logger)
-        disk = DiskMonitor(store: store, directory: configuration.directory, logger: logger) {
+        disk = DiskMonitor(writer: store.writer, directory: configuration.directory, logger: logger)
+        {
             [engine] in engine.post(.host($0))
         }
-        clients = ClientMonitor(store: store, disk: disk, clock: clock)
+        clients = ClientMonitor(store: store.reader, disk: disk, clock: clock)
         content = try ContentLane(
-            store: store, settings: configuration.content, logger: logger,
+            writer: store.writer, settings: configuration.content, logger: logger,
             around: ContentLane.Surroundings(
                 connection: { [connections] in connections[LinkID($0)] },
                 now: { [clock] in clock.now }))
-        queryEngine = QueryEngine(store, directory: directory, hub: changeHub)
+        queryEngine = QueryEngine(store.reader, directory: directory, hub: changeHub)
         surveyor = FleetSurveyor(
-            store: store, engine: engine, isDiscovering: configuration.discovery,
+            store: store.reader, engine: engine, isDiscovering: configuration.discovery,
             listenPort: configuration.listenPort)
         engine.post(.maintenance(.issuesPending))
         let health = HealthMonitor(
-            store: store, content: ContentService(lane: content), engine: engine, clock: clock,
-            backups: BackupLog(store: store, limit: configuration.backupMaxAge))
+            store: store.reader, content: ContentService(lane: content), engine: engine,
+            clock: clock,
+            backups: BackupLog(store: store.reader, limit: configuration.backupMaxAge))
         readiness = ReadinessCheck(
-            storage: storage, disk: disk, health: health, engine: engine, clock: clock)
+            storage: storage, store: store.reader, disk: disk, health: health, engine: engine,
+            clock: clock)
         fleet = FleetService(
             surveyor: HealthSurveyor(
                 fleet: surveyor, monitor: health, journal: storage.journal,
                 notesFailure: storage.notesFailure, directory: directory, clock: clock,
                 clients: clients),
-            readiness: readiness)
+            readiness: readiness, writer: store.writer)
         partitions = PartitionService(
-            store: store, surveyor: surveyor,
-            heir: PartitionHeir(store: store, engine: engine, departure: departureState))
+            store: store.reader, surveyor: surveyor,
+            heir: PartitionHeir(store: store.reader, engine: engine, departure: departureState))
         activity = ActivityService(
-            log: activityLog, store: store, engine: engine, directory: directory, logger: logger)
+            log: activityLog, store: store.reader, engine: engine, directory: directory,
+            logger: logger)
     }
 }

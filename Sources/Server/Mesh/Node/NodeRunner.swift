@@ -23,10 +23,12 @@ struct NodeRunner: Sendable {
     init(_ parts: NodeParts) {
         self.parts = parts
         storageMonitor = StorageMonitor(
-            storage: parts.storage, index: parts.queryEngine.index, engine: parts.engine,
+            storage: parts.storage, writer: parts.store.writer, index: parts.queryEngine.index,
+            engine: parts.engine,
             lifecycle: parts.lifecycle, logger: parts.logger)
         fleetRecorder = FleetRecorder(
-            fleet: parts.store.fleet, directory: parts.configuration.directory, logger: parts.logger
+            writer: parts.store.writer, directory: parts.configuration.directory,
+            logger: parts.logger
         )
     }
 
@@ -37,13 +39,14 @@ struct NodeRunner: Sendable {
             if restarts { return }
             throw StoreError.unusable(error.description)
         }
-        if let expulsion = RotationExpulsion.find(in: store) {
+        if let expulsion = RotationExpulsion.find(in: store.reader) {
             logger.log(.revoked, "The server \(expulsion.description)")
         }
         await parts.content.open()
         let network: NodeNetwork = try await listen()
         updateStartLog {
-            parts.clients.note(starts: try $0.append(UInt32(clamping: store.milliseconds / 1000)))
+            parts.clients.note(
+                starts: try $0.append(UInt32(clamping: store.reader.milliseconds / 1000)))
         }
         await withTaskGroup(of: Void.self) { tasks in
             let loop = parts.group.next()
@@ -70,8 +73,8 @@ struct NodeRunner: Sendable {
     }
 
     private func updateStartLog(_ update: (StartLog) throws -> Void) {
-        guard store.suspension == nil else { return }
-        store.attempt("update the list of starts") {
+        guard store.reader.suspension == nil else { return }
+        store.reader.attempt("update the list of starts") {
             try update(StartLog(in: configuration.dataDirectory))
         }
     }
@@ -88,16 +91,16 @@ struct NodeRunner: Sendable {
 
     /// A new process rebuilds a corrupt database, and waits for a database server.
     private func restarts(after error: StartupError) -> Bool {
-        guard store.leased != nil else { return storageMonitor.restartIfCorrupt() }
+        guard store.reader.leased != nil else { return storageMonitor.restartIfCorrupt() }
         logger.log(.leaseLost, "Restarting because the database failed during the start")
         parts.lifecycle.requestRestart()
         return true
     }
 
-    private func observers() -> Store.Observers {
+    private func observers() -> StoreObservers {
         let failures = StoreFailureLog(counters: parts.counters, logger: logger)
         let (content, changeHub, live) = (parts.content, parts.changeHub, parts.queryEngine.live)
-        var observers = Store.Observers()
+        var observers = StoreObservers()
         observers.revoked = { _ in content.readAnew() }
         observers.fleetChanged = { _ in content.regroup() }
         observers.changed = { news in
@@ -118,18 +121,19 @@ struct NodeRunner: Sendable {
 
     private func listen() async throws -> NodeNetwork {
         let discovery = Discovery(
-            identity: store.identity, incarnation: store.incarnation, configuration: configuration,
+            identity: store.reader.identity, incarnation: store.reader.incarnation,
+            configuration: configuration,
             engine: parts.engine, counters: parts.counters, clock: parts.clock)
         discovery.publishNetworks()
         let links = LinkHandler(
-            parts.connections, store: store, engine: parts.engine, content: parts.content,
+            parts.connections, store: store.reader, engine: parts.engine, content: parts.content,
             partitions: parts.partitions, discovery: discovery, configuration: configuration,
             counters: parts.counters, logger: logger)
         let (file, identity) = (
             AddressFile(configuration.directory, logger: logger), parts.identity
         )
         let port = LinkPort(
-            group: parts.group, identity: store.identity.ofLinks,
+            group: parts.group, identity: store.reader.identity.ofLinks,
             callbacks: links.callbacks { identity.receive(root: $0) }, packs: configuration.packs,
             proxy: configuration.proxy?.link,
             addresses: AddressStorage(initial: file.load()) { cache in
@@ -145,7 +149,7 @@ struct NodeRunner: Sendable {
     ) {
         var settings = NodeRuntime.Settings(port: UInt16(clamping: network.port))
         settings.gatewayPriority = UInt8(clamping: configuration.gatewayPriority)
-        settings.seeds = addresses(ofSeeds: store.identity.seeds)
+        settings.seeds = addresses(ofSeeds: store.reader.identity.seeds)
         settings.configuredSeeds = addresses(ofSeeds: configuration.seeds)
         if configuration.isMetered { settings.tuning.meteredPingInterval = configuration.keepAlive }
         let host = ServerHost(
@@ -153,7 +157,7 @@ struct NodeRunner: Sendable {
             departure: parts.departureState, logger: logger)
         let driver = parts.runtime.makeDriver(settings) { .random(in: .min ... .max) }
         EngineLoop(
-            handle: parts.engine, host: host, own: store.identity.certificate,
+            handle: parts.engine, host: host, own: store.reader.identity.certificate,
             content: parts.content, partitions: parts.partitions, counters: parts.counters,
             clock: parts.clock
         ).start(driver, on: loop, stopped: stopped)
@@ -170,18 +174,20 @@ struct NodeRunner: Sendable {
     private func addBackgroundTasks(to tasks: inout TaskGroup<Void>) {
         let (engine, index) = (parts.engine, parts.queryEngine.index)
         let housekeeper = Housekeeper(
-            store: store, directory: configuration.dataDirectory, disk: parts.disk,
+            store: store.reader, directory: configuration.dataDirectory, disk: parts.disk,
             activity: parts.activity)
         let files = FileScrub(
-            storage: parts.storage, directory: configuration.directory, index: index,
+            storage: parts.storage, store: parts.store.reader, directory: configuration.directory,
+            index: index,
             activityLog: parts.activityLog)
         let removal = RemovalJobs(
-            scheduler: parts.scheduler, store: store, index: index, engine: engine,
+            scheduler: parts.scheduler, writer: store.writer, index: index, engine: engine,
             clock: parts.clock,
             logger: logger)
         let collector = FileCollector(
-            store: store, uploads: parts.uploads, engine: engine, grace: configuration.fileGrace)
-        let readers: Readers = store.readers
+            writer: store.writer, uploads: parts.uploads, engine: engine,
+            grace: configuration.fileGrace)
+        let readers: Readers = store.reader.readers
         tasks.addTask(executorPreference: readers) { await collector.run(on: parts.scheduler) }
         tasks.addTask(executorPreference: readers) { await parts.queryEngine.live.update(index) }
         tasks.addTask(executorPreference: readers) { await housekeeper.run() }
@@ -196,15 +202,16 @@ struct NodeRunner: Sendable {
         }
         let reporter = IssueReporter(surveyor: parts.fleet.surveyor, readiness: parts.readiness)
         tasks.addTask { await reporter.run() }
-        if let lease = store.leased {
+        if let lease = store.reader.leased {
             let monitor = LeaseMonitor(
-                lease: lease, store: store, connections: parts.connections, engine: engine,
+                lease: lease, store: store.reader, connections: parts.connections, engine: engine,
                 lifecycle: parts.lifecycle, logger: logger)
             tasks.addTask { await monitor.run() }
         }
         let shared: SharedAddress? = configuration.siteAddress.flatMap {
             SharedAddress(
-                $0, store: store, engine: engine, readiness: parts.readiness, clock: parts.clock,
+                $0, writer: store.writer, engine: engine, readiness: parts.readiness,
+                clock: parts.clock,
                 logger: logger)
         }
         if var shared {

@@ -11,7 +11,8 @@ struct ReadinessCheck: Sendable {
     /// After this uptime a server serves what it has, even if it is not in sync with a neighbour.
     private static let catchUpTimeout: Duration = .seconds(60)
 
-    let storage: any NodeStorage
+    let storage: any StorageMaintenance
+    let store: StoreReader
     let disk: DiskMonitor
     let health: HealthMonitor
     let engine: EngineHandle
@@ -19,8 +20,7 @@ struct ReadinessCheck: Sendable {
 
     /// Why applications should use another server; nil if this one is ready.
     func obstacle() async -> String? {
-        let store: Store = storage.store
-        if store.revocations.isRevoked(store.fleet.certificate) {
+        if store.revoked.contains(store.fleet.certificate) {
             let expulsion = Task(executorPreference: store.readers) {
                 RotationExpulsion.find(in: store)
             }

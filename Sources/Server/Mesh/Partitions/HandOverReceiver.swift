@@ -14,7 +14,7 @@ struct ScopeFrontiers: Codable, Sendable {
     private(set) var logs: [String: UInt64]
 
     /// Reads the database.
-    static func all(in store: Store, where isWanted: (Scope) -> Bool = { _ in true }) throws
+    static func all(in store: StoreReader, where isWanted: (Scope) -> Bool = { _ in true }) throws
         -> [ScopeFrontiers]
     {
         try store.consult { index in
@@ -51,7 +51,7 @@ struct MemberRecord: Codable, Sendable {
 
 /// Takes over from a central server that is leaving: responds to its `PartitionHandOver`.
 struct PartitionHeir: Sendable {
-    let store: Store
+    let store: StoreReader
     let engine: EngineHandle
     let departure: DepartureState
 

@@ -31,7 +31,7 @@ package struct PartitionDirectory: Sendable {
 
     let service: PartitionService
     let surveyor: FleetSurveyor
-    private var store: Store { surveyor.store }
+    private var store: StoreReader { surveyor.store }
 
     /// The response of `/v1/partitions`.
     package func list() async throws -> PartitionsView {

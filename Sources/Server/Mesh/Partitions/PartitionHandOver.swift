@@ -20,7 +20,8 @@ struct PartitionHandOver {
     private static let retryDelay = Duration.milliseconds(200)
     private static let itemsPerRequest = 256
 
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let engine: EngineHandle
     let service: PartitionService
 
@@ -29,10 +30,10 @@ struct PartitionHandOver {
         let heirs = try heirs()
         // The first pass runs while this server still serves sites and applications.
         try await transferMembers(to: try await prove(heirs))
-        store.refuseWrites(true)
+        writer.refuseWrites(true)
         engine.post(.drain)
         _ = await engine.snapshot()
-        _ = try await store.ingest([])
+        _ = try await writer.ingest([])
         let successors = try await prove(heirs)
         try await transferMembers(to: successors)
         return successors.map(\.site).sorted()

@@ -23,11 +23,11 @@ package struct PartitionService: Sendable {
     private static let timeout = Duration.seconds(5)
 
     let surveyor: FleetSurveyor
-    private let store: Store
+    private let store: StoreReader
     private let heir: PartitionHeir
     private let state = PartitionState()
 
-    init(store: Store, surveyor: FleetSurveyor, heir: PartitionHeir) {
+    init(store: StoreReader, surveyor: FleetSurveyor, heir: PartitionHeir) {
         (self.store, self.surveyor, self.heir) = (store, surveyor, heir)
     }
 

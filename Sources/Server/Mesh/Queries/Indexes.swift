@@ -8,11 +8,12 @@ internal import MeshStore
 
 /// The definitions of the indexes. Every method may read the database.
 package struct Indexes: Sendable {
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let queryEngine: QueryEngine
 
     private var definitions: Definitions {
-        Definitions(of: "index", in: NamespacePolicy.indexNamespace, store)
+        Definitions(of: "index", in: NamespacePolicy.indexNamespace, writer)
     }
 
     package func definition(of namespace: String) throws -> IndexDefinition? {

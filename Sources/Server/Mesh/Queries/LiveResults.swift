@@ -86,7 +86,7 @@ extension LiveResult {
 package struct LiveQuery: Sendable {
     package let first: LiveResult
     let subscriber: LiveQueries.Subscriber
-    let store: Store
+    let store: StoreReader
     let index: FieldIndex
     let access: Access
 

@@ -9,7 +9,7 @@ final class QueryEngine: Sendable {
     let live: LiveQueries
     let spoolSpace: SpoolSpace
 
-    init(_ store: Store, directory: String, hub: ChangeHub) {
+    init(_ store: StoreReader, directory: String, hub: ChangeHub) {
         live = LiveQueries(hub: hub)
         // The index holds values in the clear, so with encrypted records it stays in memory.
         let isOnDisk: Bool = store.seal == nil && store.suspension == nil

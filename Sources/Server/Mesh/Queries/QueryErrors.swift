@@ -10,7 +10,7 @@ internal import MeshStore
 
 /// Turns the failure of a query into an error that tells the user what to do.
 struct QueryErrors {
-    let store: Store
+    let store: StoreReader
     let index: FieldIndex
 
     /// Classifies an error of the query parser or the index.

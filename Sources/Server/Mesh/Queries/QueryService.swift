@@ -11,11 +11,12 @@ internal import MeshStore
 
 /// Finds records by their content, through the indexes that operators define.
 public struct QueryService: Sendable {
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let queryEngine: QueryEngine
 
-    package var indexes: Indexes { Indexes(store: store, queryEngine: queryEngine) }
-    package var sql: SQLStatements { SQLStatements(store: store, queryEngine: queryEngine) }
+    package var indexes: Indexes { Indexes(writer: writer, queryEngine: queryEngine) }
+    package var sql: SQLStatements { SQLStatements(writer: writer, queryEngine: queryEngine) }
     package var metrics: [Metric] { queryEngine.live.metrics }
 
     /// The sites that a query covers unless it names others.

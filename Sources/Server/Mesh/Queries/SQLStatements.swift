@@ -50,11 +50,12 @@ package struct SQLStatements: Sendable {
     private static let adHocTimeout = Duration.milliseconds(250)
     private static let namedTimeout = Duration.seconds(5)
 
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let queryEngine: QueryEngine
 
     private var definitions: Definitions {
-        Definitions(of: "statement", in: NamespacePolicy.statementNamespace, store)
+        Definitions(of: "statement", in: NamespacePolicy.statementNamespace, writer)
     }
 
     /// Fails unless the client may run its own SQL.
@@ -122,7 +123,7 @@ package struct SQLStatements: Sendable {
     private func run<Sink: RowSink & Sendable>(
         _ job: Job, into empty: Sink
     ) async throws -> Outcome<Sink> {
-        let namespaces = try Indexes(store: store, queryEngine: queryEngine).all(as: job.reader)
+        let namespaces = try Indexes(writer: writer, queryEngine: queryEngine).all(as: job.reader)
             .map(\.namespace)
             .filter { try ScopeResolver(store: store).holds($0) }
         let index = queryEngine.index

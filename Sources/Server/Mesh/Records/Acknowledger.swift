@@ -21,11 +21,11 @@ package struct Acknowledger: Sendable {
     private static let defaultWait = Duration.milliseconds(500)
     private static let waitMax = Duration.seconds(30)
 
-    let store: Store
+    let store: StoreReader
     let writes: WriteCoordinator
     private let names: ServerNames
 
-    init(store: Store, writes: WriteCoordinator) {
+    init(store: StoreReader, writes: WriteCoordinator) {
         (self.store, self.writes, names) = (store, writes, ServerNames(store: store))
     }
 

@@ -18,7 +18,7 @@ package struct ConflictFinder: Sendable {
     /// One page examines part of a large scope, or at most this many small ones.
     private static let scopesPerPage = 64
 
-    let store: Store
+    let store: StoreReader
 
     /// - Parameter namespaces: empty for all that the client may read.
     package func page(

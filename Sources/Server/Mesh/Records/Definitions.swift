@@ -10,12 +10,13 @@ internal import MeshStore
 struct Definitions: Sendable {
     private static let pageSize = 1000
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private let scope: Scope
     private let kind: String
 
-    init(of kind: String, in namespace: String, _ store: Store) {
-        self.store = store
+    init(of kind: String, in namespace: String, _ writer: StoreWriter) {
+        self.writer = writer
         self.kind = kind
         scope = Scope(namespace: namespace, audience: .all)
     }
@@ -63,11 +64,11 @@ struct Definitions: Sendable {
     }
 
     private func write(_ writes: [Write]) async throws {
-        guard Inquiries(store: store).maySend else {
+        guard Inquiries.maySend(store.identity.certificate) else {
             throw MeshError(
                 .forbidden,
                 "only a central server can change this \(kind); repeat the request there")
         }
-        _ = try await store.write(WriteRequest(scope: scope, writes: writes))
+        _ = try await writer.write(WriteRequest(scope: scope, writes: writes))
     }
 }

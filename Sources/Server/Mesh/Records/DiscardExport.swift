@@ -9,12 +9,12 @@ internal import MeshStore
 
 /// Renders the records that a revocation or a fork discarded, as lines for `meshctl import`.
 struct DiscardExport: Sendable {
-    private let store: Store
+    private let store: StoreReader
     /// The keys that are not rendered yet, in descending order.
     private var keys: [(key: KeyName, value: [HeldVersion])]
     private var buffer: [UInt8] = []
 
-    init(_ incident: String, namespace: String, from store: Store) throws {
+    init(_ incident: String, namespace: String, from store: StoreReader) throws {
         self.store = store
         let records: [DiscardedRecord] = try DiscardedRecords(store).all(in: namespace).filter {
             Incident(.discarded, of: $0.held.dot.author.node).id == incident

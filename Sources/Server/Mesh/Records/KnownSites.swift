@@ -8,12 +8,12 @@ internal import Synchronization
 /// Detects mistyped site names. They are not refused, because an operator may prepare a site's
 /// records before its first server joins.
 package final class KnownSites: Sendable {
-    private let store: Store
+    private let store: StoreReader
     private let partitions: PartitionService
     /// Caches the sites of all certificates. A site never becomes unknown again.
     private let names = Mutex<Set<String>>([])
 
-    init(store: Store, partitions: PartitionService) {
+    init(store: StoreReader, partitions: PartitionService) {
         (self.store, self.partitions) = (store, partitions)
     }
 

@@ -14,7 +14,8 @@ internal import MeshTrust
 package struct Namespaces: Sendable {
     package typealias LineWriter = ([UInt8]) async throws -> Void
 
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let partitions: PartitionService
 
     /// The policies of the namespaces that `isVisible` accepts.
@@ -71,7 +72,7 @@ package struct Namespaces: Sendable {
         let write = Write(
             .put, try NamespacePolicy.key(of: name), contentType: NamespacePolicy.contentType,
             body: document.encoded)
-        _ = try await store.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
+        _ = try await writer.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
         return (view(name, document.policy), true)
     }
 

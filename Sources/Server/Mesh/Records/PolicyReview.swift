@@ -12,7 +12,7 @@ internal import MeshTrust
 struct PolicyReview: Sendable {
     let partitions: PartitionService
 
-    private var store: Store { partitions.surveyor.store }
+    private var store: StoreReader { partitions.surveyor.store }
 
     /// - Throws: the objection of any partition, or a problem if one that might object is down.
     func check(_ document: PolicyDocument) async throws {

@@ -52,7 +52,7 @@ package struct RecordReader: Sendable {
         fileprivate let prefix: [UInt8]
     }
 
-    let store: Store
+    let store: StoreReader
 
     package func versions(
         of key: RecordKey, in namespace: String, site: String?, as access: Access,

@@ -19,15 +19,16 @@ public struct RecordService: Sendable {
     package let schemas: Schemas
     private let readers: Readers
 
-    init(store: Store, writes: WriteCoordinator) {
+    init(writer storeWriter: StoreWriter, writes: WriteCoordinator) {
+        let store = storeWriter.reader
         acknowledger = Acknowledger(store: store, writes: writes)
-        schemas = Schemas(store: store)
+        schemas = Schemas(writer: storeWriter)
         writer = RecordWriter(
-            store: store, writes: writes, acknowledger: acknowledger, schemas: schemas)
+            writer: storeWriter, writes: writes, acknowledger: acknowledger, schemas: schemas)
         reader = RecordReader(store: store)
         conflicts = ConflictFinder(store: store)
-        incidents = IncidentService(store: store)
-        rights = RightsService(store: store)
+        incidents = IncidentService(writer: storeWriter)
+        rights = RightsService(writer: storeWriter)
         readers = store.readers
     }
 

@@ -35,7 +35,8 @@ package struct RecordWriter: Sendable {
     package static let batchWritesMax = RuleLimits.batchWrites
     private static let batchNamespacesMax = 16
 
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let writes: WriteCoordinator
     let acknowledger: Acknowledger
     let schemas: Schemas
@@ -166,7 +167,7 @@ package struct RecordWriter: Sendable {
         var trial: WriteRequest = write.request
         trial.isDryRun = true
         _ = try await receipts(of: trial) { reply in
-            store.write(trial) { result in
+            writer.write(trial) { result in
                 guard case .failure(.floor(let shortage)) = result, !shortage.isSoldOut else {
                     return reply(result)
                 }
@@ -195,7 +196,7 @@ package struct RecordWriter: Sendable {
 
     /// Refines an error that can have several causes. It reads on the store's reader threads.
     private static func explain(
-        _ error: any Error, in store: Store, done: @escaping @Sendable (MeshError) -> Void
+        _ error: any Error, in store: StoreReader, done: @escaping @Sendable (MeshError) -> Void
     ) {
         let refusal = MeshError(error)
         switch error as? StoreError {

@@ -15,7 +15,8 @@ public struct RightsService: Sendable {
     /// The search for stranded rights ends after about this many counters.
     static let examinedMax: Int = 10_000
 
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
 
     /// Who may subtract how much of one counter.
     public func holders(
@@ -43,7 +44,7 @@ public struct RightsService: Sendable {
             // both be released, and nobody could use their shares.
             let request: WriteRequest = try store.rights.request(
                 releasing: [try unreachableNeighbour(server)], restoring: [store.author.node])
-            _ = try await store.write(request)
+            _ = try await writer.write(request)
             return try survey()
         }
     }

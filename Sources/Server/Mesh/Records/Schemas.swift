@@ -10,14 +10,15 @@ internal import Synchronization
 
 /// The JSON Schemas of namespaces. Every method may read the database.
 package struct Schemas: Sendable {
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
 
     private let cache = SchemaCache()
 
-    init(store: Store) { self.store = store }
+    init(writer: StoreWriter) { self.writer = writer }
 
     private var definitions: Definitions {
-        Definitions(of: "schema", in: NamespacePolicy.schemaNamespace, store)
+        Definitions(of: "schema", in: NamespacePolicy.schemaNamespace, writer)
     }
 
     package func document(of namespace: String, as access: Access) throws -> [UInt8] {

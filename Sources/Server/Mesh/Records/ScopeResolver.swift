@@ -9,7 +9,7 @@ internal import MeshTrust
 /// Maps a namespace and a site to a scope, the unit of replication: the namespace's records for one
 /// site, one group or the whole mesh.
 struct ScopeResolver {
-    let store: Store
+    let store: StoreReader
 
     /// - Parameter site: for a namespace with records per site; nil for this node's site.
     func scope(of namespace: String, site: String?) throws -> Scope {

@@ -15,10 +15,10 @@ final class ServerNames: Sendable {
     /// The list for a write that is only on this server.
     let onlyOwn: [Acknowledgement.Server]
     let ownNode: NodeID
-    private let store: Store
+    private let store: StoreReader
     private let cache = Mutex(Cache())
 
-    init(store: Store) {
+    init(store: StoreReader) {
         let own: Certificate = store.identity.certificate
         (self.store, ownNode) = (store, own.node)
         onlyOwn = [Acknowledgement.Server(site: own.ticket.site, name: own.ticket.node)]

@@ -20,14 +20,15 @@ struct RemovalJobs: Sendable {
     private static let saving: String = "save the progress of expiry"
 
     let scheduler: any JobScheduler
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let index: FieldIndex
     let engine: EngineHandle
     let clock: NodeClock
     let logger: Logger
 
     func runExpiry() async {
-        var expirer = Expirer(store) { [clock] in clock.now }
+        var expirer = Expirer(writer) { [clock] in clock.now }
         var lastRound = clock.now
         var failingSince: Instant?
         var isReported = false
@@ -72,7 +73,7 @@ struct RemovalJobs: Sendable {
 
     /// Removes old log entries, old tombstones and dropped namespaces.
     func runRetention() async {
-        var purger = Purger(store)
+        var purger = Purger(writer)
         await scheduler.run(every: Self.interval) {
             guard purger.isDue else { return }
             try purger.run(await engine.purgeEvidence()) {
@@ -85,7 +86,7 @@ struct RemovalJobs: Sendable {
     }
 
     func runErasures(scrubbing files: FileScrub) async {
-        var job = ErasureJob(store: store)
+        var job = ErasureJob(writer: writer)
         job.holdsReceipts = true
         await scheduler.run(every: Self.interval, .backoff(limit: .seconds(60))) {
             await store.attempt("scrub the query index") {

@@ -6,7 +6,7 @@ internal import MeshTrust
 
 /// Explains to an operator what holds up a namespace's retention at this server.
 struct RetentionStatus {
-    let store: Store
+    let store: StoreReader
 
     func obstacle(in namespace: String, isDropped: Bool) throws -> String? {
         guard let (scope, obstacle) = store.purging.obstacle(in: namespace) else {

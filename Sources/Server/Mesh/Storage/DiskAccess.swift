@@ -5,7 +5,7 @@ internal import MeshStore
 
 /// Tells the API where a service call may wait for the disk, and whether the disk works.
 package struct DiskAccess: Sendable {
-    let store: Store
+    let store: StoreReader
     let monitor: DiskMonitor
 
     /// The threads on which service calls may wait for the database.

@@ -46,7 +46,8 @@ final class DiskMonitor: Sendable {
     private static let spareReaders: Int = 32
 
     let waiters = DiskWaiters()
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     /// Nil if the records are in a database server, whose lease shows whether it works.
     private let probe: DiskProbe?
     private let logger: Logger
@@ -56,12 +57,12 @@ final class DiskMonitor: Sendable {
 
     /// - Parameter post: passes a new state to the engine, without blocking.
     init(
-        store: Store, directory: DataDirectory, logger: Logger,
+        writer: StoreWriter, directory: DataDirectory, logger: Logger,
         post: @escaping @Sendable (HostState) -> Void
     ) {
-        (self.store, self.logger, self.post) = (store, logger, post)
-        probe = store.leased == nil ? DiskProbe(directory) : nil
-        var initial = State(refusal: store.suspension)
+        (self.writer, self.logger, self.post) = (writer, logger, post)
+        probe = writer.reader.leased == nil ? DiskProbe(directory) : nil
+        var initial = State(refusal: writer.reader.suspension)
         if let refusal = initial.refusal {
             initial.watch.noteRefusal(refusal == .diskFull ? .noInodes : .refused)
         }
@@ -101,7 +102,7 @@ final class DiskMonitor: Sendable {
         // Requests are cancelled first, so that none of them blocks a spare thread.
         waiters.update(stall: isStalled ? MeshError(StoreError.diskStalled) : nil)
         if new != old {
-            store.suspend(with: new.suspension)
+            writer.suspend(with: new.suspension)
             store.readers.setSpareThreads(isStalled ? Self.spareReaders : 0)
             if !isStalled { log(new, after: old) }
         }
@@ -130,7 +131,7 @@ final class DiskMonitor: Sendable {
     private var activity: DiskWatch.Activity {
         var activity = DiskWatch.Activity()
         activity.isFull = store.statistics.isDiskFull.load(ordering: .relaxed)
-        if let calls: DiskCalls = store.diskCalls {
+        if let calls: DiskCalls = store.pages?.diskCalls {
             activity.completedWrites = calls.completedWrites
             (activity.isWriting, activity.isReading) = (calls.isWriting, calls.isReading)
         }

@@ -17,7 +17,7 @@ struct Housekeeper: Sendable {
     /// Saving the cursor costs four syncs, and a crash only repeats that much of the scrub.
     private static let cursorSaveInterval: Duration = .seconds(600)
 
-    let store: Store
+    let store: StoreReader
     let directory: String
     let disk: DiskMonitor
     let activity: ActivityService
@@ -46,7 +46,7 @@ struct Housekeeper: Sendable {
             }
             if saved.at + Self.cursorSaveInterval <= .now { saveCursor() }
             switch memory.step(transactions: store.writtenCount) {
-            case .dropPageCache: store.forgetPages()
+            case .dropPageCache: store.pages?.forgetPages()
             case .returnToSystem: Allocator.giveBack()
             case nil: break
             }

@@ -11,7 +11,7 @@ struct LeaseMonitor {
     private static let interval = Duration.milliseconds(250)
 
     let lease: any LeasedStore
-    let store: Store
+    let store: StoreReader
     let connections: LinkTable
     let engine: EngineHandle
     let lifecycle: Lifecycle

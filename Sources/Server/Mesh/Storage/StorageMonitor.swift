@@ -17,12 +17,13 @@ struct StorageMonitor {
     /// How often a reported loss is recounted, in case another peer has returned records.
     private static let recountInterval = Duration.seconds(60)
 
-    let storage: any NodeStorage
+    let storage: any StorageMaintenance
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let index: FieldIndex
     let engine: EngineHandle
     let lifecycle: Lifecycle
     let logger: Logger
-    private var store: Store { storage.store }
 
     static func log(_ event: StorageEvent, to logger: Logger) {
         switch event {
@@ -57,7 +58,7 @@ struct StorageMonitor {
             transactions = store.writtenCount
             if restartIfCorrupt() { return }
             index.maintain()
-            store.retries.reconcileDeferred()
+            writer.retries.reconcileDeferred()
             logUnverifiedRetries(since: &unverified)
             storage.journal.dismissIfRemoved()
             if storage.journal.awaitsRefill ? await hasCaughtUp() : nextRecount <= .now {

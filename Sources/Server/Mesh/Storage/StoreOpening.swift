@@ -33,9 +33,9 @@ extension StorageBackend {
             wallMilliseconds: { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) })
         request.writeRefusal = StoreError(refusal: DiskProbe(directory).testReopening())
         let storage = try open(request) { StorageMonitor.log($0, to: logger) }
-        storage.store.repairs.enable(following: storage.journal)
+        storage.store.reader.repairs.enable(following: storage.journal)
         do {
-            try configuration.vmClockDevice.flatMap(VMClock.init)?.attach(to: storage.store)
+            try configuration.vmClockDevice.flatMap(VMClock.init).map(storage.store.attach)
         } catch {
             logger.log(.storeOperationFailed, "Cannot read the VM generation: \(error)")
         }

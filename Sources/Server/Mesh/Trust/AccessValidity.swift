@@ -6,11 +6,11 @@ internal import MeshStore
 /// Validates cached authorisation decisions. It detects whether tokens or policies have changed
 /// since it was created.
 package struct AccessStamp: Sendable {
-    private let store: Store
+    private let store: StoreReader
     private let validity: Validity
 
     /// Nil while tokens or policies may be missing, because decisions then change without a commit.
-    init?(_ store: Store) {
+    init?(_ store: StoreReader) {
         (self.store, validity) = (store, store.accessValidity)
         guard store.accessScopes.unconfirmed.isEmpty else { return nil }
     }

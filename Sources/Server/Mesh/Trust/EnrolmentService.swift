@@ -13,7 +13,7 @@ package import MeshTrust
 ///
 /// Every method may read the database.
 package struct EnrolmentDesk: Sendable {
-    let store: Store
+    let store: StoreReader
     let engine: EngineHandle
     let logger: Logger
 
@@ -39,7 +39,7 @@ package struct EnrolmentDesk: Sendable {
         guard certificate.approval != nil else {
             throw MeshError(.approvalRefused, "the server's ticket does not require approval")
         }
-        guard !store.revocations.isRevoked(certificate) else {
+        guard !store.revoked.contains(certificate) else {
             throw MeshError(
                 .approvalRefused, "the server or its ticket is revoked; issue a new ticket")
         }
@@ -97,7 +97,7 @@ package struct EnrolmentDesk: Sendable {
         -> UnlockCodeBody
     {
         let name: String = "\(server.ticket.site)/\(server.ticket.node)"
-        guard !store.revocations.isRevoked(server) else {
+        guard !store.revoked.contains(server) else {
             throw MeshError(.unlockRefused, "\(name) was revoked, so it gets no code")
         }
         guard try store.peers.departures()[server.node] == nil else {

@@ -12,7 +12,8 @@ internal import MeshTrust
 
 /// Accepts signed changes of groups and seeds, and reports which servers have applied them.
 package struct FleetRegistry: Sendable {
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let surveyor: FleetSurveyor
 
     /// Verifies and stores a change.
@@ -30,7 +31,9 @@ package struct FleetRegistry: Sendable {
         guard change.isValid(under: root) else {
             throw MeshError(.fleetChangeRefused, "the change is signed by a retired key")
         }
-        return try await store.fleet.submit(change)
+        let request = try store.fleet.request(for: change)
+        do { _ = try await writer.write(request) } catch StoreError.exists { return false }
+        return true
     }
 
     /// All changes, and the progress of every member. Reads the database.

@@ -16,13 +16,14 @@ struct IdentityUpdater: Sendable {
     }
 
     let directory: DataDirectory
-    let storage: any NodeStorage
+    let storage: any StorageMaintenance
+    let store: StoreReader
     let files: FileLane
     let lifecycle: Lifecycle
     let counters: NodeCounters
     let logger: Logger
 
-    private var identity: DataDirectory.Identity { storage.store.identity }
+    private var identity: DataDirectory.Identity { store.identity }
 
     /// - Returns: nil unless the document is new here, and continues the current one.
     func adopt(_ root: RootDocument) throws -> Adoption? {
@@ -95,7 +96,7 @@ struct IdentityUpdater: Sendable {
     /// Saves, in the background, the address of a server that escrows this one's storage key.
     func save(escrowAddress address: Address) {
         write {
-            storage.store.attempt("save the address of a key holder") {
+            store.attempt("save the address of a key holder") {
                 try directory.note(keeperAt: address)
             }
         }
@@ -126,7 +127,6 @@ struct IdentityUpdater: Sendable {
 
     /// Reads what a standby would start with; nil if there is no standby or the read fails.
     private func identityForStandbys() -> Set<[UInt8]>? {
-        let store: Store = storage.store
         guard let leased = store.leased,
             let count = store.attempt("count the standbys", { try leased.standbys() }),
             max(count.running, count.expected) > 0

@@ -14,14 +14,15 @@ package final class PairingService: Sendable {
     private static let defaultLinkSeconds: Int = 300
     private static let linkSecondsMax: Int = 900
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private let registry: TokenRegistry
     private let clock: NodeClock
     private let pending: Mutex<PendingLinks> = Mutex(PendingLinks())
 
-    init(store: Store, clock: NodeClock) {
-        (self.store, self.clock) = (store, clock)
-        registry = TokenRegistry(store: store, clock: clock)
+    init(writer: StoreWriter, clock: NodeClock) {
+        (self.writer, self.clock) = (writer, clock)
+        registry = TokenRegistry(writer: writer, clock: clock)
     }
 
     private var tokens: SiteTokens { SiteTokens(store: store) }
@@ -64,7 +65,7 @@ package final class PairingService: Sendable {
         defer { pending.withLock { $0.release(hash) } }
         if let parent = terms.parent, try !tokens.isValid(parent) { throw invalid }
         let secret: String = try await tokens.create(
-            terms.name, terms.grants, expires: terms.expires, of: store.appSite)
+            terms.name, terms.grants, expires: terms.expires, of: store.appSite, using: writer)
         pending.withLock { $0.remove(hash) }
         guard let token = try tokens.token(withSecret: secret) else { throw invalid }
         let view = TokenView(

@@ -8,7 +8,8 @@ package import MeshTrust
 
 /// The revocations of servers and tickets. Every method may read the database.
 package struct RevocationRegistry: Sendable {
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
 
     package func all() throws -> RevocationsView {
         let tickets = Dictionary(
@@ -16,7 +17,7 @@ package struct RevocationRegistry: Sendable {
             uniquingKeysWith: { first, _ in first })
         return RevocationsView(
             meshId: store.identity.root.meshID.description,
-            revocations: try store.revocations.all().map { revocation in
+            revocations: try store.allRevocations().map { revocation in
                 let (ticket, id) = (tickets[revocation.node], revocation.node.description)
                 // A revocation of unused tickets names no server.
                 let name = revocation.node == .zero ? "-" : String(id.prefix(8))
@@ -42,7 +43,7 @@ package struct RevocationRegistry: Sendable {
             revocation = try Revocation(decoding: encoded, root: store.identity.root)
         } catch { throw MeshError(.revocationRefused, "\(error)") }
         return try await withCheckedThrowingContinuation { continuation in
-            store.revocations.add(revocation) { continuation.resume(with: $0) }
+            writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
     }
 
@@ -59,7 +60,7 @@ package struct RevocationRegistry: Sendable {
             isSelf: server.node == store.fleet.certificate.node, neighbours: neighbours.map(\.node),
             absent: neighbours.filter { $0.state == .away || $0.state == .suspect }.map(\.node),
             unheld: unreadableGrants(of: server),
-            logs: try store.revocations.planCutoffs(of: server.node, before: since).map {
+            logs: try writer.revocations.planCutoffs(of: server.node, before: since).map {
                 .init(
                     scope: $0.cut.scope.description, life: $0.cut.life.description,
                     through: $0.cut.through, known: $0.frontier,

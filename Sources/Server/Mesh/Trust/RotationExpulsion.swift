@@ -23,16 +23,16 @@ struct RotationExpulsion: CustomStringConvertible {
     /// This equals the line in the status, which `meshctl check` looks up by its beginning.
     var description: String { "\(message) (\(advice))" }
 
-    static func hasRetiredCertificate(_ store: Store) -> Bool {
+    static func hasRetiredCertificate(_ store: StoreReader) -> Bool {
         Certificate.isRetired(store.identity.certificate.encoded, root: store.identity.root)
     }
 
     /// Returns nil if this server is a member, or a revocation names it. May read the database.
-    static func find(in store: Store) -> RotationExpulsion? {
+    static func find(in store: StoreReader) -> RotationExpulsion? {
         let own: Certificate = store.identity.certificate
-        guard store.revocations.isRevoked(own), hasRetiredCertificate(store) else { return nil }
+        guard store.revoked.contains(own), hasRetiredCertificate(store) else { return nil }
         // If the revocations are unreadable, the advice to keep the data is the safe one.
-        let revocations: [Revocation] = (try? store.revocations.all()) ?? []
+        let revocations: [Revocation] = (try? store.allRevocations()) ?? []
         guard !revocations.contains(where: { $0.applies(to: own) }) else { return nil }
         return RotationExpulsion(server: "\(own.ticket.site)/\(own.ticket.node)")
     }

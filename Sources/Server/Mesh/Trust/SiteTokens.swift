@@ -46,9 +46,9 @@ struct SiteTokens {
     /// Token records are never deleted, so sessions must leave most of them to apps.
     private static let recordsForPairingMax: Int = recordsMax / 4
 
-    private let store: Store
+    private let store: StoreReader
 
-    init(store: Store) { self.store = store }
+    init(store: StoreReader) { self.store = store }
 
     private static func scope(of site: String) -> Scope {
         Scope(namespace: AppToken.namespace, audience: .site(site))
@@ -174,7 +174,8 @@ struct SiteTokens {
     /// - Parameter expires: milliseconds since 1970; 0 for never.
     /// - Returns: the secret, which is not stored.
     func create(
-        _ name: String, _ grants: [AppGrant], expires: UInt64, of site: String
+        _ name: String, _ grants: [AppGrant], expires: UInt64, of site: String,
+        using writer: StoreWriter
     ) async throws -> String {
         let known = try all(of: site).filter { $0.token.stands(at: store.milliseconds) }
         guard !known.contains(where: { $0.token.name == name }) else {
@@ -189,14 +190,15 @@ struct SiteTokens {
         let secret = Base32.encode(Sodium.random(32))
         let token = AppToken(
             name: name, hash: Blake2b.hash(Array(secret.utf8)), expires: expires, grants: grants)
-        try await write([(token.key, token.encoded)], of: site)
+        try await write([(token.key, token.encoded)], of: site, using: writer)
         return secret
     }
 
     /// Revokes the tokens of a name and their sessions at all servers of their site.
     ///
     /// - Returns: whether there was any.
-    func revoke(named name: String, of site: String) async throws -> Bool {
+    func revoke(named name: String, of site: String, using writer: StoreWriter) async throws -> Bool
+    {
         let tokens: [AppToken] = try all(of: site).map { $0.token }
         let found: [AppToken] = tokens.filter { $0.name == name }
         if found.isEmpty { return false }
@@ -205,15 +207,17 @@ struct SiteTokens {
         let sessions: [AppToken] = tokens.filter {
             $0.stands(at: store.milliseconds) && keys.contains(SessionMark(of: $0)?.parentKey)
         }
-        try await write((found + sessions).map { ($0.revocationKey, []) }, of: site)
+        try await write((found + sessions).map { ($0.revocationKey, []) }, of: site, using: writer)
         return true
     }
 
-    private func write(_ entries: [(key: String, body: [UInt8])], of site: String) async throws {
+    private func write(
+        _ entries: [(key: String, body: [UInt8])], of site: String, using writer: StoreWriter
+    ) async throws {
         let writes = try entries.map { entry in
             Write(
                 .put, try RecordKey(entry.key), contentType: AppToken.contentType, body: entry.body)
         }
-        _ = try await store.write(WriteRequest(scope: Self.scope(of: site), writes: writes))
+        _ = try await writer.write(WriteRequest(scope: Self.scope(of: site), writes: writes))
     }
 }

@@ -10,17 +10,18 @@ internal import MeshTrust
 /// The TLS certificates of the sites that this server holds.
 package struct TLSDirectory: Sendable {
     let surveyor: FleetSurveyor
-    private var store: Store { surveyor.store }
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
 
     /// Seconds since 1970, by the clock that this server's peers agree on.
     package var now: Int64 { Int64(store.milliseconds / 1000) }
 
     /// The records of this server's site.
-    package var own: TLSRecords { TLSRecords(store: store, site: store.site) }
+    package var own: TLSRecords { TLSRecords(writer: writer, site: store.site) }
 
     package func records(of site: String?) throws -> TLSRecords {
         if let site { try ScopeResolver(store: store).requireHeld(site: site) }
-        return TLSRecords(store: store, site: site ?? store.site)
+        return TLSRecords(writer: writer, site: site ?? store.site)
     }
 
     /// The certificates of current members, without renewals. Reads the database.
@@ -34,7 +35,7 @@ package struct TLSDirectory: Sendable {
         let revoked: [(ticket: Ticket, time: UInt64)] = try revocations(among: servers)
         let reader: Certificate = store.fleet.certificate
         let remaining: [TLSRecords] = members.keys.filter { $0 > after ?? "" }.sorted()
-            .map { TLSRecords(store: store, site: $0) }.filter { reader.allows(.read, $0.scope) }
+            .map { TLSRecords(writer: writer, site: $0) }.filter { reader.allows(.read, $0.scope) }
         let sites: [TLSCertificatesView.Site] = try remaining.prefix(limit).map {
             try Self.site($0, members: members[$0.site] ?? [], revoked: revoked)
         }
@@ -47,10 +48,10 @@ package struct TLSDirectory: Sendable {
     private func revocations(among servers: [FleetSurvey.Server]) throws
         -> [(ticket: Ticket, time: UInt64)]
     {
-        let all: [Revocation] = try store.revocations.all()
+        let all: [Revocation] = try store.allRevocations()
         let byNode: [NodeID: [Revocation]] = Dictionary(grouping: all, by: \.node)
         var revoked: [(ticket: Ticket, time: UInt64)] = []
-        for server in servers where store.revocations.isRevoked(server.certificate) {
+        for server in servers where store.revoked.contains(server.certificate) {
             let ticket: Ticket = server.certificate.ticket
             let own: [Revocation] =
                 byNode[server.certificate.node] ?? all.filter { $0.serials.contains(ticket.serial) }

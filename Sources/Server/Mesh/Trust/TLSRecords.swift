@@ -13,7 +13,7 @@ internal import MeshTrust
 package struct TLSRecords: Sendable {
     private static let contentType: String = "application/vnd.mesh.tls-certificates"
 
-    let store: Store
+    let writer: StoreWriter
     let site: String
 
     var scope: Scope {
@@ -33,7 +33,7 @@ package struct TLSRecords: Sendable {
 
     /// Publishes this server's certificates, unless they are unchanged. Nil withdraws them.
     package func publish(_ body: [UInt8]?) async throws {
-        let node: NodeID = store.identity.certificate.node
+        let node: NodeID = writer.reader.identity.certificate.node
         guard try certificates(of: node) != body else { return }
         try await write(body, to: Self.key(of: node))
     }
@@ -57,13 +57,13 @@ package struct TLSRecords: Sendable {
     }
 
     private func versions(of key: RecordKey) throws -> [StoredVersion] {
-        try store.get(key, in: scope)?.versions.filter { !$0.record.body.isEmpty } ?? []
+        try writer.reader.get(key, in: scope)?.versions.filter { !$0.record.body.isEmpty } ?? []
     }
 
     private func write(_ body: [UInt8]?, to key: RecordKey) async throws {
         let write: Write =
             body.map { Write(.put, key, contentType: Self.contentType, body: $0) }
             ?? Write(.delete, key)
-        _ = try await store.write(WriteRequest(scope: scope, writes: [write]))
+        _ = try await writer.write(WriteRequest(scope: scope, writes: [write]))
     }
 }

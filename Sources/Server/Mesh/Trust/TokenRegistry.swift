@@ -10,7 +10,8 @@ internal import MeshTrust
 ///
 /// A `site` of nil means this node's site.
 package struct TokenRegistry: Sendable {
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let clock: NodeClock
 
     /// Detects later changes of access. Take it before the lookups that it covers. Does no I/O.
@@ -70,7 +71,8 @@ package struct TokenRegistry: Sendable {
             )
         }
         let secret = try await SiteTokens(store: store).create(
-            wanted.name, grants, expires: wanted.expiresMs ?? 0, of: try resolve(site))
+            wanted.name, grants, expires: wanted.expiresMs ?? 0, of: try resolve(site),
+            using: writer)
         return TokenView(
             name: wanted.name, allow: grants.map(\.text), expiresMs: wanted.expiresMs,
             secret: secret)
@@ -78,7 +80,10 @@ package struct TokenRegistry: Sendable {
 
     package func revoke(named name: String, of site: String?) async throws {
         let isComplete = store.accessScopes.hasAllTokens
-        guard try await SiteTokens(store: store).revoke(named: name, of: try resolve(site)) else {
+        guard
+            try await SiteTokens(store: store).revoke(
+                named: name, of: try resolve(site), using: writer)
+        else {
             guard isComplete else { throw MeshError.catchingUp("tokens") }
             throw MeshError(.notFound, "no token is named '\(name)' (run: meshctl token list)")
         }

@@ -92,7 +92,8 @@ struct DevProvisioning {
             let write = Write(
                 .put, try NamespacePolicy.key(of: name), contentType: NamespacePolicy.contentType,
                 body: document.encoded)
-            _ = try await store.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
+            _ = try await store.writer.write(
+                WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
         }
     }
 }

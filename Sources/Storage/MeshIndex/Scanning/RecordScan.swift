@@ -25,7 +25,7 @@ struct RecordScan: Sendable {
     private let stopsAtFullPage: Bool
     private var nextBatchKeys: Int
 
-    init(_ query: Query, declared: IndexDefinition?, in store: Store) throws {
+    init(_ query: Query, declared: IndexDefinition?, in store: StoreReader) throws {
         guard let policy = try store.policies.current(of: query.namespace) else {
             throw StoreError.unknownNamespace(query.namespace)
         }
@@ -54,7 +54,7 @@ struct RecordScan: Sendable {
 
     var isFinished: Bool { scopes.isEmpty }
 
-    mutating func takeTurn(in store: Store) throws {
+    mutating func takeTurn(in store: StoreReader) throws {
         let deadline: ContinuousClock.Instant = .now + Self.turnTime
         var keysLeft: Int = Self.turnKeys
         repeat {
@@ -65,7 +65,7 @@ struct RecordScan: Sendable {
         } while !isFinished && keysLeft > 0 && ContinuousClock.now < deadline
     }
 
-    private mutating func readBatch(of keys: Int, in store: Store) throws {
+    private mutating func readBatch(of keys: Int, in store: StoreReader) throws {
         var budget = KeyWalk.Budget(keys: keys, bytes: Self.batchBytes)
         var records: [(scope: Scope, state: KeyState)] = []
         while let scope: Scope = scopes.first, !budget.isSpent {

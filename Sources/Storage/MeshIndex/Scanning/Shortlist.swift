@@ -77,7 +77,7 @@ struct Shortlist: Sendable {
     }
 
     /// The page, with the records as they are now.
-    func page(from store: Store) throws -> QueryAnswer {
+    func page(from store: StoreReader) throws -> QueryAnswer {
         try database.look { db in
             try StepMeter.measure(db) { meter in
                 try QueryRun(query, tables, joined: nil, db: db, store: store).answer(meter)

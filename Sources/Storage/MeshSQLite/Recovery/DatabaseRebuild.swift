@@ -82,15 +82,15 @@ struct DatabaseRebuild {
         // Restores the first and last commit of each log from their second copies.
         _ = try records.inspect(after: .beginning, limit: 0)
         for start in stride(from: 0, to: damage.count, by: Self.repairBatch) {
-            store.quarantine(Set(damage[start...].prefix(Self.repairBatch)))
-            store.settle()
+            store.reader.quarantine(Set(damage[start...].prefix(Self.repairBatch)))
+            store.writer.settle()
         }
         _ = try records.inspect(after: .beginning, limit: 0)
-        try store.revocations.reapply()
-        store.settle()
-        if let error = store.failure { throw error }
-        if store.statistics.isDiskFull.load(ordering: .relaxed) { throw StoreError.diskFull }
-        return store.statistics.counts
+        try store.writer.revocations.reapply()
+        store.writer.settle()
+        if let error = store.writer.failure { throw error }
+        if store.reader.statistics.isDiskFull.load(ordering: .relaxed) { throw StoreError.diskFull }
+        return store.reader.statistics.counts
     }
 
     private func measure(

@@ -93,7 +93,7 @@ package struct RecoveringStore: NodeStorage {
             try files.installCommittedDraft()
             notify(.rebuildFinished(salvagedRecords: report.salvagedRecords, repairs: repairs))
             let opened = try openStore(CorruptionGuard(files))
-            opened.store.certificates.repairCopies()
+            opened.store.reader.certificates.repairCopies()
             return opened
         }
 
@@ -140,7 +140,7 @@ package struct RecoveringStore: NodeStorage {
     private func probeDisk() {
         try? corruptionGuard.checkPaths()  // A failure shows in `corruption`.
         corruptionGuard.updatePolicy()
-        let statistics = store.statistics
+        let statistics = store.reader.statistics
         let isSuspect =
             statistics.isDiskFull.load(ordering: .relaxed) || files.freeSpace < Self.lowSpace
         let isFull = isSuspect && !hasSufficientSpace

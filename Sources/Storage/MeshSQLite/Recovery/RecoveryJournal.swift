@@ -81,7 +81,7 @@ final class RecoveryJournal: RecoveryStatus {
     ///
     /// Call again later: a peer that was unreachable may have returned more.
     /// - Returns: The losses of the rebuilds that were waiting for this.
-    func finishRefill(of store: Store) throws -> [String] {
+    func finishRefill(of store: StoreReader) throws -> [String] {
         let isOpen = { (report: RecoveryReport) in report.awaitsRefill || !report.lostWrites.isEmpty
         }
         guard summary.withLock({ $0.reports }).contains(where: isOpen) else { return [] }

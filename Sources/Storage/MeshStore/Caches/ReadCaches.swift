@@ -54,7 +54,7 @@ final class ReadCaches: Sendable {
     }
 }
 
-extension Store {
+extension StoreReader {
     /// Holds while the tokens, the namespace policies and this server's groups stay the same.
     package var accessValidity: Validity { caches.access.withLock { $0 } }
 

@@ -19,7 +19,8 @@ package struct Expirer {
 
     private static let saveIntervals: ClosedRange<UInt64> = 2000...600_000
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private let keys: ExpiringKeys
     private let now: @Sendable () -> Instant
     private var queue: ExpiryQueue
@@ -34,10 +35,10 @@ package struct Expirer {
     package var confirmedClock: (wall: UInt64, at: Instant)?
 
     /// - Parameter now: A monotonic clock.
-    package init(_ store: Store, now: @escaping @Sendable () -> Instant) {
-        (self.store, self.now) = (store, now)
-        keys = ExpiringKeys(store: store)
-        queue = ExpiryQueue(store.notes)
+    package init(_ writer: StoreWriter, now: @escaping @Sendable () -> Instant) {
+        (self.writer, self.now) = (writer, now)
+        keys = ExpiringKeys(writer: writer)
+        queue = ExpiryQueue(writer.reader.notes)
     }
 
     package var hasTimers: Bool { queue.nextWake != nil }

@@ -21,7 +21,8 @@ struct ExpiringKeys: Sendable {
         }
     }
 
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
 
     /// The keys in one page of the feed whose lifetime may have changed; nil at the feed's end.
     func changed(after position: FeedPosition) throws -> (Set<KeyName>, end: FeedPosition)? {
@@ -79,7 +80,7 @@ struct ExpiringKeys: Sendable {
 
     private func delete(_ key: Key) async -> StoreError? {
         do throws(StoreError) {
-            _ = try await store.write(key.tombstone)
+            _ = try await writer.write(key.tombstone)
             return nil
         } catch { return error }
     }

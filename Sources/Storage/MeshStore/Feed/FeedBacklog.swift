@@ -6,7 +6,7 @@ internal import MeshRules
 
 extension FeedSubscription {
     /// Counts the records past the consumer's progress, and finds the age of the oldest.
-    package func backlog(at store: Store, _ filter: Filter) throws -> (
+    package func backlog(at store: StoreReader, _ filter: Filter) throws -> (
         count: UInt64, age: Duration?
     ) {
         try store.read { snapshot in

@@ -65,7 +65,7 @@ package struct PagedFeed: Sendable {
 
     private static let rowsPerRead = 100
 
-    private let store: Store
+    private let store: StoreReader
     private let filter: FeedSubscription.Filter
     package let epoch: [UInt8]
     private let horizon: FeedPosition
@@ -92,7 +92,7 @@ package struct PagedFeed: Sendable {
     private var erased: Set<Scope> = []
 
     /// Opens the feed for a consumer that stores only a cursor.
-    package init(_ store: Store, from start: FollowerStart, filter: FeedSubscription.Filter) {
+    package init(_ store: StoreReader, from start: FollowerStart, filter: FeedSubscription.Filter) {
         self.store = store
         self.start = start
         self.filter = filter
@@ -104,7 +104,7 @@ package struct PagedFeed: Sendable {
 
     /// Opens the feed for a consumer that stores progress. Reads the database.
     package init(
-        _ store: Store, _ subscription: FeedSubscription, filter: FeedSubscription.Filter,
+        _ store: StoreReader, _ subscription: FeedSubscription, filter: FeedSubscription.Filter,
         pageSize: Int = 500
     ) throws {
         (self.pageSize, horizon) = (pageSize, store.purging.horizon)

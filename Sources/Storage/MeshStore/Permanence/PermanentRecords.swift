@@ -12,7 +12,7 @@ package struct PermanentRecords: Sendable {
 
     private static let keysPerPage: Int = 64
 
-    let store: Store
+    let store: StoreReader
 
     private var isCentral: Bool { store.identity.certificate.ticket.isCentral }
 
@@ -153,7 +153,7 @@ package struct PermanentRecords: Sendable {
         // only the endorsements of revoked servers, which then count towards the set's limit
         // and wait for their tokens.
         if isCentral, let endorser,
-            !store.revocations.isRevoked(endorser)
+            !store.revoked.contains(endorser)
         {
             entry.endorsement = nil
         }

@@ -28,13 +28,14 @@ package final class Republisher: Sendable {
 
     private static let failureRetry: Duration = .seconds(30)
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private let schedule: Mutex<RepublishSchedule> = Mutex(RepublishSchedule())
     /// Building a placement reads every certificate, so the passes of one backlog share it.
     private let cached: Mutex<(version: PlacementVersion, placement: RecordPlacement?)?> =
         Mutex(nil)
 
-    package init(store: Store) { self.store = store }
+    package init(writer: StoreWriter) { self.writer = writer }
 
     /// Returns the next pass if one is due, and does no I/O itself. The pass blocks on the disk.
     package func nextPass(now: Instant) -> (@Sendable () -> Void)? {
@@ -64,7 +65,7 @@ package final class Republisher: Sendable {
             $0.end(submitting: writes?.count ?? 0)
         }
         for (source, request) in writes ?? [] {
-            store.write(request) { [self] result in
+            writer.write(request) { [self] result in
                 switch result {
                 // A server that has begun to leave tries again if it stays.
                 case .failure(.leaving): break
@@ -98,7 +99,7 @@ package final class Republisher: Sendable {
     /// Returns nil if this server is revoked.
     private func placement(for scopes: [Scope]) throws -> RecordPlacement? {
         let own: Certificate = store.identity.certificate
-        guard !store.revocations.isRevoked(own) else { return nil }
+        guard !store.revoked.contains(own) else { return nil }
         // Policies and fleet changes are held everywhere, so they need no directory of the sites.
         if own.ticket.isCentral, scopes.contains(where: { $0.audience != .all }) {
             return try placementAmongSites()
@@ -117,7 +118,7 @@ package final class Republisher: Sendable {
         if let last = cached.withLock({ $0 }), last.version == version { return last.placement }
         let placement: RecordPlacement? = RecordPlacement(
             own: store.certificates.own, fleet: fleet, known: try store.certificates.all()
-        ) { version.departed.contains($0.node) || store.revocations.isRevoked($0) }
+        ) { version.departed.contains($0.node) || store.revoked.contains($0) }
         cached.withLock { $0 = (version, placement) }
         return placement
     }

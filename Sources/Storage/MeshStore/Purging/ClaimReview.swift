@@ -12,7 +12,8 @@ struct ClaimReview {
     private static let retryMin: Duration = .seconds(2)
     private static let retryMax: Duration = .seconds(3600)
 
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     /// Milliseconds since 1970.
     let now: UInt64
     let hasLostCentre: Bool
@@ -40,7 +41,7 @@ struct ClaimReview {
         let puts: [StoredVersion] = claim.versions.filter { $0.record.kind == .put }
         guard try puts.allSatisfy({ try review($0) }) else { return }
         let answer = Write(.delete, claim.key, condition: .matches([claim.etag]))
-        try store.purges.write([WriteRequest(scope: home, writes: [answer])])
+        try writer.purges.write([WriteRequest(scope: home, writes: [answer])])
     }
 
     /// - Returns: false if this server cannot judge all of the claim yet.
@@ -49,12 +50,12 @@ struct ClaimReview {
         let claim: PurgeClaim? = store.attempt("read a purge claim") {
             try PurgeClaim(decoding: version.record.body)
         }
-        guard let claim, store.purges.mayList(claim.scope),
+        guard let claim, writer.purges.mayList(claim.scope),
             try version.record.key == PurgeClaim.key(of: claim.scope, by: claimant),
             let certificate = try store.certificates.latest(of: claimant),
             store.fleet.state.cumulative(certificate).allows(.read, claim.scope)
         else { return true }
-        let lists: ScopeLists = try store.purges.lists(of: claim.scope)
+        let lists: ScopeLists = try writer.purges.lists(of: claim.scope)
         if claim.entries.subtracting(lists.listed).isEmpty { return true }
 
         let scan = try ScopeScan(claim.scope, in: store, pause: pause)
@@ -65,11 +66,11 @@ struct ClaimReview {
         facts.stored = try scan.stored(among: claim.entries.subtracting(facts.onceListed))
         let departures: [NodeID: [UInt8]] = try store.peers.departures()
         facts.represented = Set(claim.entries.logs.keys.map(\.node)).filter {
-            $0 == claimant || departures[$0] != nil || store.revocations.isRevoked($0)
+            $0 == claimant || departures[$0] != nil || store.revoked.contains($0)
         }
         facts.age = version.position.age(at: now)
         let (confirmed, isFinal): (DotSet, Bool) = claim.judge(facts)
-        try store.purges.write(lists.requests(adding: confirmed.logs, knownCount: scan.knownCount))
+        try writer.purges.write(lists.requests(adding: confirmed.logs, knownCount: scan.knownCount))
         return isFinal
     }
 }

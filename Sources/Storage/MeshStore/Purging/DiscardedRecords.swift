@@ -7,9 +7,9 @@ package import MeshRules
 
 /// Reads and prunes the archive of discarded records. Its methods block.
 package struct DiscardedRecords {
-    private let store: Store
+    private let store: StoreReader
 
-    package init(_ store: Store) { self.store = store }
+    package init(_ store: StoreReader) { self.store = store }
 
     package func directory() throws -> DiscardArchive {
         DiscardArchive(decoding: try store.read { try $0.mark(DiscardArchive.mark) })
@@ -28,7 +28,7 @@ package struct DiscardedRecords {
     }
 
     /// Removes the erased and dropped records, and those that have expired by a trusted clock.
-    package func prune(by clock: PurgeEvidence) throws {
+    package func prune(by clock: PurgeEvidence, using writer: StoreWriter) throws {
         try forEachPage { page, stored, records in
             var kept: [DiscardedRecord] = records.filter(isAllowed)
             for index in kept.indices.reversed() {
@@ -42,7 +42,7 @@ package struct DiscardedRecords {
             guard kept.isEmpty || kept.map(\.time) != records.map(\.time) else { return }
             let bytes: [UInt8] = kept.flatMap(\.encoded)
             let new: [UInt8] = kept.isEmpty ? [] : store.seal?.seal(bytes) ?? bytes
-            try store.purges.run(.replaceDiscarded(page: page, old: stored, new: new))
+            try writer.purges.run(.replaceDiscarded(page: page, old: stored, new: new))
         }
     }
 

@@ -8,10 +8,11 @@ internal import MeshTrust
 
 /// Removes the rows that erasures cover. Its methods block, so call them on a reader thread.
 package struct Eraser: Sendable {
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
 
     /// Works on a store.
-    package init(_ store: Store) { self.store = store }
+    package init(_ writer: StoreWriter) { self.writer = writer }
 
     /// The scopes with an erasure that this server has not confirmed.
     package func pending() throws -> [(scope: Scope, erasures: ErasureSet)] {
@@ -28,7 +29,7 @@ package struct Eraser: Sendable {
     }
 
     /// Whether a scope has files, or had some when it was erased here.
-    package func concernsFiles(_ scope: Scope) throws -> Bool {
+    package static func concernsFiles(_ scope: Scope, in store: StoreReader) throws -> Bool {
         try store.read {
             try $0.mark(Self.hadFilesMark(of: scope)) != nil || $0.hasFileParts(in: scope)
         }
@@ -37,21 +38,21 @@ package struct Eraser: Sendable {
     /// Removes the covered records of a scope: live ones, superseded ones, and the losers of forks.
     ///
     /// Erasures hold only hashes of keys, so this reads the whole scope. The keys remain in the
-    /// feed's notices until `Store.forgetNotices` removes those.
+    /// feed's notices until `PurgeJobs.forgetNotices` removes those.
     ///
     /// - Parameter pause: Called between steps. It may wait, or throw to end the work.
     package func removeRows(
         of scope: Scope, _ erasures: ErasureSet, pause: @escaping () throws -> Void
     ) throws {
-        if try concernsFiles(scope) {
-            try store.purges.run(.mark(Self.hadFilesMark(of: scope), [1]))
+        if try Self.concernsFiles(scope, in: store) {
+            try writer.purges.run(.mark(Self.hadFilesMark(of: scope), [1]))
         }
         let scan = try ScopeScan(scope, in: store, pause: pause)
         for (log, head) in scan.logs {
             try scan.read(log, through: head.frontier) { page in
                 let covered = page.rows.filter { erasures.covers($0.held.record, at: $0.held.dot) }
                 if !covered.isEmpty {
-                    try store.purges.run(.rows(log, page.range, covered.map { ($0, .remove) }))
+                    try writer.purges.run(.rows(log, page.range, covered.map { ($0, .remove) }))
                 }
                 return true
             }
@@ -59,13 +60,13 @@ package struct Eraser: Sendable {
         for node in try store.logs.nodesWithLosers() {
             try trimLosers(of: node, in: scope, erasures)
         }
-        try DiscardedRecords(store).prune(by: PurgeEvidence())
+        try DiscardedRecords(store).prune(by: PurgeEvidence(), using: writer)
     }
 
     /// Records that these erasures are done, in the database that they were done to.
     package func confirm(_ erasures: ErasureSet, of scope: Scope) throws {
-        try store.purges.run(.mark(Self.partsMark(of: scope), Self.hash(of: erasures)))
-        try store.purges.run(.mark(Self.mark(of: scope), Self.hash(of: erasures)))
+        try writer.purges.run(.mark(Self.partsMark(of: scope), Self.hash(of: erasures)))
+        try writer.purges.run(.mark(Self.mark(of: scope), Self.hash(of: erasures)))
     }
 
     private func trimLosers(of node: NodeID, in scope: Scope, _ erasures: ErasureSet) throws {
@@ -83,7 +84,7 @@ package struct Eraser: Sendable {
                 else { continue }
                 let replacement = CommitsMessage(
                     scope: scope, author: message.author, after: 0, through: 0, commits: [rest])
-                try store.purges.run(.replaceLoser(commit.header.id(in: mesh), with: replacement))
+                try writer.purges.run(.replaceLoser(commit.header.id(in: mesh), with: replacement))
             }
         }
     }

@@ -7,10 +7,10 @@ internal import MeshTrust
 
 /// Finds writes that reached a dropped namespace after the drop. It needs no round of retention.
 package struct LateWrites {
-    private let store: Store
+    private let store: StoreReader
 
     /// Reads from a store.
-    package init(_ store: Store) { self.store = store }
+    package init(_ store: StoreReader) { self.store = store }
 
     /// The first scope of a dropped namespace that has some. Only central servers keep them.
     package func firstScope(in namespace: String) throws -> Scope? {

@@ -7,7 +7,8 @@ internal import MeshTrust
 
 /// Returns verified entries to the purge lists of a scope. `PurgeLedger` decides which.
 struct ListRecovery {
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     let scope: Scope
     let rule: PurgeRule
     let pause: () throws -> Void
@@ -15,10 +16,10 @@ struct ListRecovery {
     /// - Returns: the time until it has to run again.
     func run(_ ledger: inout PurgeLedger, revokedCentres: Int) throws -> Duration {
         let generation: Int = barriers.generation
-        let lists: ScopeLists = try store.purges.lists(of: scope)
+        let lists: ScopeLists = try writer.purges.lists(of: scope)
         ledger.compare(with: lists, under: rule)
         defer { barriers.set(ledger.barrier(under: rule), for: scope, generation: generation) }
-        if store.purges.mayList(scope) {
+        if writer.purges.mayList(scope) {
             // After a failure, the next run must still see the revocation as new.
             var updated: PurgeLedger = ledger
             try relist(&updated, in: lists, revokedCentres: revokedCentres)
@@ -43,12 +44,12 @@ struct ListRecovery {
         let scan = try ScopeScan(scope, in: store, pause: pause)
         if mayBeForged, let kept = ledger.trusted(among: scan.known) {
             barriers.set(ledger.entries, for: scope, generation: barriers.generation)
-            try store.purges.write(lists.requests(keeping: kept, knownCount: scan.knownCount))
+            try writer.purges.write(lists.requests(keeping: kept, knownCount: scan.knownCount))
         }
-        try store.purges.write(
-            store.purges.lists(of: scope).requests(
+        try writer.purges.write(
+            writer.purges.lists(of: scope).requests(
                 adding: ledger.lost.logs, misdated: ledger.misdated, knownCount: scan.knownCount))
-        ledger.compare(with: try store.purges.lists(of: scope), under: rule)
+        ledger.compare(with: try writer.purges.lists(of: scope), under: rule)
     }
 
     private func claim(_ ledger: inout PurgeLedger) throws {
@@ -61,18 +62,18 @@ struct ListRecovery {
                 try store.certificates.latest(of: $0.dot.author.node)?.ticket.isCentral == true
             }
             // The answer may have come with a list since the comparison.
-            ledger.compare(with: try store.purges.lists(of: scope), under: rule)
+            ledger.compare(with: try writer.purges.lists(of: scope), under: rule)
             if isAnswered { ledger.closeClaim(at: rule.now) } else { ledger.claimed = DotSet() }
         }
         guard !ledger.lost.isEmpty, ledger.timeSinceLoss(at: rule.now) ?? claimDelay >= claimDelay,
-            !store.revocations.isRevoked(node)
+            !store.revoked.contains(node)
         else { return }
         ledger.forgetLost(outside: try ScopeScan(scope, in: store, pause: pause).known)
         guard !ledger.lost.isEmpty else { return }
         // The claims of other servers may wait for this one to vouch for its own records.
         let own = DotSet(ledger.lost.logs.filter { $0.key.node == node })
         let claim = PurgeClaim(firstOf: own.isEmpty ? ledger.lost : own, in: scope)
-        try store.purges.write([WriteRequest(scope: home, writes: [try claim.write(by: node)])])
+        try writer.purges.write([WriteRequest(scope: home, writes: [try claim.write(by: node)])])
         ledger.claimed = claim.entries
     }
 }

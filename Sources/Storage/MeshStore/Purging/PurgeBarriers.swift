@@ -45,10 +45,10 @@ final class PurgeBarriers: Sendable {
     }
 
     /// Tells the next process whether it has to read the ledgers.
-    func save(in store: Store) throws {
+    func save(using writer: StoreWriter) throws {
         let isRaised: Bool = !all.isEmpty
-        guard try store.read(Self.isMarked) != isRaised else { return }
-        try store.purges.run(.mark(Self.mark, isRaised ? [1] : []))
+        guard try writer.reader.read(Self.isMarked) != isRaised else { return }
+        try writer.purges.run(.mark(Self.mark, isRaised ? [1] : []))
     }
 
     private static func isMarked(in snapshot: any RecordSnapshot) throws -> Bool {

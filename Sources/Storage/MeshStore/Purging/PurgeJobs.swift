@@ -11,14 +11,15 @@ internal import Synchronization
 package struct PurgeJobs: Sendable {
     private static let noticesPerJob = 4096
 
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
 
     func wait<Value: Sendable>(
         for job: (@escaping @Sendable (Result<Value, StoreError>) -> Void) -> StoreJob
     ) throws(StoreError) -> Value {
         let done = DispatchSemaphore(value: 0)
         let outcome = Mutex<Result<Value, StoreError>?>(nil)
-        store.submit(
+        writer.submit(
             job { result in
                 outcome.withLock { $0 = result }
                 done.signal()
@@ -36,7 +37,7 @@ package struct PurgeJobs: Sendable {
     /// Whether this server may write the purge lists of a scope.
     func mayList(_ scope: Scope) -> Bool {
         NamespacePolicy.purgeLists.admits(store.certificates.own, to: PurgeList.scope(for: scope))
-            && !store.revocations.isRevoked(store.identity.certificate)
+            && !store.revoked.contains(store.identity.certificate)
     }
 
     func listRecords(of scope: Scope) throws -> [KeyState] {

@@ -6,7 +6,7 @@ internal import MeshRules
 
 /// One round in which a central server extends the purge lists of a scope. The plans decide.
 struct PurgeListing {
-    let store: Store
+    let writer: StoreWriter
     let scope: Scope
     let rule: PurgeRule
     let lists: ScopeLists
@@ -17,7 +17,7 @@ struct PurgeListing {
     var isEveryAuthorSettled: Bool { scan.logs.allSatisfy { isSettled($0.log.author.node) } }
 
     private func isSettled(_ node: NodeID) -> Bool {
-        evidence.settled.contains(node) || store.revocations.isRevoked(node)
+        evidence.settled.contains(node) || writer.reader.revoked.contains(node)
     }
 
     func listEntries(olderThan period: Duration) throws {
@@ -49,7 +49,7 @@ struct PurgeListing {
             let isFinished = try scan.read(log, through: head.frontier) { page in
                 try page.rows.allSatisfy { row in
                     try plan.add(row) {
-                        try store.read {
+                        try writer.reader.read {
                             try $0.state(of: KeyName(scope: scope, key: row.held.record.key))
                         }
                     }
@@ -60,7 +60,7 @@ struct PurgeListing {
         for (author, end) in forgotten { plan.finish(author, frontier: end) }
         let requests = try lists.requests(
             adding: plan.additions, misdated: DotSet(plan.misdated), knownCount: scan.knownCount)
-        try store.purges.write(requests)
+        try writer.purges.write(requests)
         return !requests.isEmpty
     }
 }

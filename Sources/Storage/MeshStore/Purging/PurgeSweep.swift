@@ -14,7 +14,7 @@ struct PurgeSweep {
     /// The index pages that a row is assumed to change.
     private static let overheadPerRow = 6 << 10
 
-    let store: Store
+    let writer: StoreWriter
     let scope: Scope
     let rule: PurgeRule
     let lists: ScopeLists
@@ -46,17 +46,17 @@ struct PurgeSweep {
                 // A hidden tombstone leaves the feed without a notice.
                 let tombstones = actions.filter { $0.0.isLive && $0.0.held.record.kind == .delete }
                 if let last = tombstones.map(\.0.position).max() {
-                    try store.purges.raiseHorizon(to: last)
+                    try writer.purges.raiseHorizon(to: last)
                 }
                 let mayBeSpent = page.rows.isEmpty && scan.sealed[log.author] != nil
                 if !actions.isEmpty || page.hasEmptyCommits || mayBeSpent {
                     for part in Self.split(actions) {
-                        try store.purges.run(.rows(log, page.range, part))
+                        try writer.purges.run(.rows(log, page.range, part))
                     }
                 }
                 return true
             }
-            if head.firstHole != nil { try store.purges.run(.forgetHoles(log, listed)) }
+            if head.firstHole != nil { try writer.purges.run(.forgetHoles(log, listed)) }
         }
         return isComplete
     }
@@ -80,13 +80,13 @@ struct PurgeSweep {
         let hider = LogName(scope: scope, author: PurgeJob.hider.author)
         var needs = Needs()
         needs.undo[hider] = 1...PurgeJob.hider.sequence
-        let hidden = try store.read { try $0.facts(needs).undo[hider] ?? [] }
+        let hidden = try writer.reader.read { try $0.facts(needs).undo[hider] ?? [] }
         var rest = hidden.filter { row in
             !lists.listed.contains(row.held.dot)
                 && (row.held.record.kind == .delete || !barrier.contains(row.held.dot))
         }[...]
         while !rest.isEmpty {
-            try store.purges.run(.restore(Array(rest.prefix(Self.restoresPerJob))))
+            try writer.purges.run(.restore(Array(rest.prefix(Self.restoresPerJob))))
             rest = rest.dropFirst(Self.restoresPerJob)
         }
     }

@@ -23,7 +23,8 @@ package struct Purger: Sendable {
         }
     }
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private var timers: [Scope: Timer] = [:]
     /// This holds the time of each revocation of a central server, until another one may be known.
     private var centreRevocations: [UInt64]?
@@ -31,7 +32,7 @@ package struct Purger: Sendable {
     private var discards: Timer = Timer(start: 0, wait: .zero)
 
     /// Works on a store.
-    package init(_ store: Store) { self.store = store }
+    package init(_ writer: StoreWriter) { self.writer = writer }
 
     /// Whether `run` has anything to look at. It does not read the database.
     package var isDue: Bool {
@@ -78,11 +79,13 @@ package struct Purger: Sendable {
             }
             wait = min(wait, timers[scope]?.remaining(at: now) ?? wait)
         }
-        try store.purging.barriers.save(in: store)
+        try store.purging.barriers.save(using: writer)
         try pause()
         try store.purging.exclusively { try forgetOldNotices(at: now) }
         if discards.remaining(at: now) == .zero {
-            try store.purging.exclusively { try DiscardedRecords(store).prune(by: evidence) }
+            try store.purging.exclusively {
+                try DiscardedRecords(store).prune(by: evidence, using: writer)
+            }
             discards = Timer(start: now, wait: discardsInterval)
         }
         if try !DiscardedRecords(store).directory().isEmpty { wait = min(wait, discardsInterval) }
@@ -97,21 +100,21 @@ package struct Purger: Sendable {
         let times: [UInt64] = try centreRevocations ?? readCentreRevocations()
         centreRevocations = times
         guard scope.isOfMesh else {
-            var purge: ScopePurge? = try ScopePurge(scope, in: store, pause: pause)
+            var purge: ScopePurge? = try ScopePurge(scope, in: writer, pause: pause)
             return try purge?.run(evidence, revokedCentres: times.count)
         }
         let isRecent: Bool = times.contains {
             .milliseconds(max(evidence.now, $0) - min(evidence.now, $0)) < PurgeLedger.claimPeriod
         }
         return try ClaimReview(
-            store: store, now: evidence.now, hasLostCentre: isRecent, pause: pause
+            writer: writer, now: evidence.now, hasLostCentre: isRecent, pause: pause
         ).run(in: scope)
     }
 
     /// A successor may lack the certificate of its predecessor, so an unknown server counts too.
     private func readCentreRevocations() throws -> [UInt64] {
         guard store.identity.certificate.ticket.isCentral else { return [] }
-        return try store.revocations.all().filter { revocation in
+        return try store.allRevocations().filter { revocation in
             try revocation.node != .zero
                 && store.certificates.latest(of: revocation.node)?.ticket.isCentral != false
         }.map(\.created)
@@ -119,10 +122,10 @@ package struct Purger: Sendable {
 
     private func forgetOldNotices(at now: UInt64) throws {
         let lifetime = Self.noticeLifetime
-        let timeline = try store.purges.timeline(
+        let timeline = try writer.purges.timeline(
             "notices", at: now, interval: Self.waitMax, span: lifetime)
         let dated = timeline.position(aged: lifetime, at: now)
-        try store.purges.forgetNotices(
+        try writer.purges.forgetNotices(
             through: max(dated, store.lastPosition.earlier(by: lifetime)))
     }
 }

@@ -14,7 +14,8 @@ struct ScopePurge {
     /// The same for a server that is catching up.
     private static let catchUpRetry = Duration.seconds(10)
 
-    private let store: Store
+    private let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
     private let scope: Scope
     private let policies: KeyState
     private let documents: [PolicyDocument]
@@ -25,36 +26,38 @@ struct ScopePurge {
 
     /// Returns nil if the namespace has never had a retention, or while its newest policy is lost:
     /// an older one may have a shorter period.
-    init?(_ scope: Scope, in store: Store, pause: @escaping () throws -> Void) throws {
+    init?(_ scope: Scope, in writer: StoreWriter, pause: @escaping () throws -> Void) throws {
         guard let name = BuiltIn.policyKey(of: scope.namespace),
-            let policies = try store.get(name.key, in: name.scope)
+            let policies = try writer.reader.get(name.key, in: name.scope)
         else { return nil }
         documents = PolicyDocument.ordered(
-            policies.versions.map(\.record.body), root: store.identity.root)
+            policies.versions.map(\.record.body), root: writer.reader.identity.root)
         guard documents.contains(where: { $0.retention != .forever }) else { return nil }
-        if let newest = store.purging.newestPolicy(of: scope.namespace), !documents.contains(newest)
+        if let newest = writer.reader.purging.newestPolicy(of: scope.namespace),
+            !documents.contains(newest)
         {
             return nil
         }
-        (self.store, self.scope, self.policies, self.pause) = (store, scope, policies, pause)
-        progress = PurgeProgress(decoding: try store.read { try $0.mark("purged/\(scope)") })
-        ledger = try store.read { try StoredLedger(of: scope, in: $0) }
+        (self.writer, self.scope, self.policies, self.pause) = (writer, scope, policies, pause)
+        progress = PurgeProgress(
+            decoding: try writer.reader.read { try $0.mark("purged/\(scope)") })
+        ledger = try writer.reader.read { try StoredLedger(of: scope, in: $0) }
     }
 
     /// - Returns: The time until something is due again.
     mutating func run(_ evidence: PurgeEvidence, revokedCentres: Int) throws -> Duration {
         let before = progress
         let recovery = ListRecovery(
-            store: store, scope: scope, rule: rule(at: store.milliseconds), pause: pause)
+            writer: writer, scope: scope, rule: rule(at: store.milliseconds), pause: pause)
         // A site whose disk is full cannot write its claim, but its sweep frees space.
         let recovered: Result<Duration, any Error> = Result {
             let wait: Duration = try recovery.run(&ledger.value, revokedCentres: revokedCentres)
-            try ledger.save(with: store.purges)
+            try ledger.save(with: writer.purges)
             return wait
         }
         let next: Duration = min(try list(evidence), try sweep())
-        try ledger.save(with: store.purges)
-        if progress != before { try store.purges.run(.mark(mark, progress.encoded)) }
+        try ledger.save(with: writer.purges)
+        if progress != before { try writer.purges.run(.mark(mark, progress.encoded)) }
         return min(next, try recovered.get())
     }
 
@@ -68,7 +71,7 @@ struct ScopePurge {
 
     private mutating func list(_ evidence: PurgeEvidence) throws -> Duration {
         let (rule, input) = (rule(at: evidence.now), Array(policies.etag.utf8))
-        guard rule.retention != .forever, store.purges.mayList(scope) else {
+        guard rule.retention != .forever, writer.purges.mayList(scope) else {
             report(nil)
             return rule.interval
         }
@@ -83,8 +86,8 @@ struct ScopePurge {
         report(obstacle)
         guard obstacle == nil else { return retry }
         let listing = PurgeListing(
-            store: store, scope: scope, rule: try withTimeline(rule, evidence),
-            lists: try store.purges.lists(of: scope),
+            writer: writer, scope: scope, rule: try withTimeline(rule, evidence),
+            lists: try writer.purges.lists(of: scope),
             scan: try ScopeScan(scope, in: store, pause: pause), evidence: evidence)
         // A shop may be switched off at the hour at which rounds fall due.
         let mayWait = progress.listing.remaining(
@@ -101,7 +104,7 @@ struct ScopePurge {
         let span = rule.retention.period?.duration ?? PurgeRule.lateWriteGrace
         guard evidence.canMeasure(span) else { return rule }
         var dated = rule
-        dated.timeline = try store.purges.timeline(
+        dated.timeline = try writer.purges.timeline(
             scope.description, at: rule.now, interval: rule.interval / 2, span: span)
         return dated
     }
@@ -127,12 +130,12 @@ struct ScopePurge {
 
     private mutating func sweep() throws -> Duration {
         let (rule, records) = (
-            rule(at: store.milliseconds), try store.purges.listRecords(of: scope)
+            rule(at: store.milliseconds), try writer.purges.listRecords(of: scope)
         )
         let etag = EntityTag.of(records.flatMap { $0.versions.map(\.dot) })
         if store.purging.cutScopes.withLock({ $0.contains(scope) }) {
             progress.sweep = PurgeProgress.Round()
-            try store.purges.run(.mark(mark, progress.encoded))
+            try writer.purges.run(.mark(mark, progress.encoded))
             store.purging.cutScopes.withLock { _ = $0.remove(scope) }
         }
         let isHolding: Bool = ledger.value.isHolding(under: rule)
@@ -144,7 +147,7 @@ struct ScopePurge {
         // A revocation may have cut the lists since the recovery read them.
         ledger.value.compare(with: lists, under: rule)
         let scan = try ScopeScan(scope, in: store, pause: pause)
-        let sweep = PurgeSweep(store: store, scope: scope, rule: rule, lists: lists, scan: scan)
+        let sweep = PurgeSweep(writer: writer, scope: scope, rule: rule, lists: lists, scan: scan)
         // Lists can be cut before the first sweep of an upgraded server has filled its ledger.
         if !store.revoked.isEmpty || ledger.value.timeSinceLoss(at: rule.now) != nil {
             try sweep.restoreUnlisted(except: ledger.value.barrier(under: rule))
@@ -159,7 +162,7 @@ struct ScopePurge {
             if let period = rule.retention.period {
                 // The query index catches up in a pause, and so stays ahead of the horizon.
                 try pause()
-                try store.purges.raiseHorizon(to: newest.position.earlier(by: period.duration))
+                try writer.purges.raiseHorizon(to: newest.position.earlier(by: period.duration))
             }
         }
         if rule.verificationDelay > .zero {
@@ -168,7 +171,7 @@ struct ScopePurge {
         var findings = PurgeLedger.Findings()
         let isComplete: Bool = try sweep.run(noting: &findings) { live in
             ledger.value.doubt(live, at: rule.now)
-            try ledger.save(with: store.purges)
+            try ledger.save(with: writer.purges)
         }
         ledger.value.record(
             findings, of: lists.listed.intersection(scan.known), delay: rule.verificationDelay,

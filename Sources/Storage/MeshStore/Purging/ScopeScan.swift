@@ -21,7 +21,7 @@ struct ScopeScan {
     /// Sizes are unknown until rows are read, so a page of large values is cut between reads.
     private static let rowsPerRead = 32
 
-    private let store: Store
+    private let store: StoreReader
     private let pause: () throws -> Void
     /// The logs that have a head here, in order.
     private(set) var logs: [(log: LogName, head: LogHead)] = []
@@ -30,7 +30,7 @@ struct ScopeScan {
     private(set) var lives = ScopeLives()
 
     /// - Parameter pause: Called before each page. It may wait, or throw to end the scan.
-    init(_ scope: Scope, in store: Store, pause: @escaping () throws -> Void) throws {
+    init(_ scope: Scope, in store: StoreReader, pause: @escaping () throws -> Void) throws {
         (self.store, self.pause) = (store, pause)
         let (sealed, families) = try store.read { snapshot in
             let sealed = try snapshot.sealedLogs(in: scope)

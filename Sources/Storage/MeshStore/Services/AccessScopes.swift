@@ -11,12 +11,12 @@ internal import Synchronization
 /// It collects the evidence from anti-entropy. `CatchUp` decides what follows from it.
 package struct AccessScopes {
     struct State {
-        var catchUp = CatchUp()
+        fileprivate var catchUp = CatchUp()
         /// For each unconfirmed scope, the last comparison, which arriving records may satisfy.
-        var awaited: [Scope: ScopeAgreement] = [:]
+        fileprivate var awaited: [Scope: ScopeAgreement] = [:]
     }
 
-    let store: Store
+    let store: StoreReader
 
     private var tokens: Scope {
         Scope(namespace: AppToken.namespace, audience: .site(store.appSite))
@@ -117,17 +117,14 @@ package struct AccessScopes {
     }
 }
 
-extension Store {
-    /// Whether this server has the records that decide access.
-    package var accessScopes: AccessScopes { AccessScopes(store: self) }
-
+extension StoreReader {
     /// Answers a peer's turn of anti-entropy, and notes which scopes it shows to be complete here.
     package func answer(_ turn: SyncTurn, in session: inout SyncSession) throws
         -> SyncSession.Outcome
     {
         try consult { index in
             var outcome = try session.answer(turn, index)
-            if session.turns == 1 { outcome.backfills = retries.historyGaps }
+            if session.turns == 1 { outcome.backfills = historyGaps }
             guard let comparison = outcome.scopes else { return outcome }
             try accessScopes.note(comparison, in: index)
             try recovery.withLock { $0 }?.noteAgreement {

@@ -8,7 +8,7 @@ internal import Synchronization
 
 /// The verified certificates of all known nodes.
 package struct CertificateDirectory: Sendable {
-    let store: Store
+    let store: StoreReader
 
     /// The in-memory part of the directory.
     final class Cache: Sendable {

@@ -10,19 +10,19 @@ internal import Synchronization
 package struct CopyNote {
     private static let name: [UInt8] = Array("confirmed".utf8)
 
-    private let store: Store
+    private let store: StoreReader
 
-    package init(_ store: Store) { self.store = store }
+    package init(_ store: StoreReader) { self.store = store }
 
     /// - Parameter origin: replaces the copy ID for counter rights, because it survives `chown`.
     package func identify(origin: String?, isFirstStart: Bool) {
-        store.present.withLock { $0.originID = origin.map { SeriesAllocator.hash($0) } }
+        store.process.setOriginID(origin.map { SeriesAllocator.hash($0) })
         if isFirstStart { store.rights.apply(.firstStart) }
     }
 
     private var identity: CopyIdentity {
         CopyIdentity(
-            copyID: store.present.withLock { $0.originID ?? $0.copyID },
+            copyID: store.process.read { $0.originID ?? $0.copyID },
             certificate: store.identity.certificate.encoded,
             isRefilling: store.accessScopes.isNewOrRestored)
     }
@@ -34,7 +34,7 @@ package struct CopyNote {
 
     /// Call this before the first write, which removes the evidence of a rollback.
     package func mayLackSales(stored: [UInt8]?) -> Bool {
-        store.present.withLock { $0.wasRolledBack } || !identity.continues(stored)
+        store.process.read { $0.wasRolledBack } || !identity.continues(stored)
             || (stored == nil && store.recovery.withLock { $0 }?.awaitsRefill == true)
     }
 

@@ -91,7 +91,7 @@ package struct FollowerStart: Sendable {
 
 /// Creates and resumes change feed bookmarks, including those of other servers of the site.
 package struct FeedBookmarks: Sendable {
-    let store: Store
+    let store: StoreReader
 
     /// The count that `make` takes as `since`.
     package var corruptReads: Int { store.damageMet }
@@ -171,7 +171,7 @@ package struct FeedBookmarks: Sendable {
             }
         }
         if checkpoint.encoded != nil { return checkpoint }
-        return checkpoint.summing(ended, salt: UInt64(littleEndianBytes: store.random(8)))
+        return checkpoint.summing(ended, salt: UInt64(littleEndianBytes: store.process.random(8)))
     }
 
     /// Checks a cursor of either feed. `isOwn` says whether this server issued it.

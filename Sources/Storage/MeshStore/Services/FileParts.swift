@@ -34,10 +34,12 @@ package struct FileParts: Sendable {
     private static let chunksMax: Int = FileHead.sizeMax / FileHead.chunkBytes
     private static let markersPerRead: Int = 32
 
-    private let store: Store
+    private let store: StoreReader
     package let scope: Scope
 
-    package init(of scope: Scope, in store: Store) { (self.store, self.scope) = (store, scope) }
+    package init(of scope: Scope, in store: StoreReader) {
+        (self.store, self.scope) = (store, scope)
+    }
 
     /// Finds a copy of a file's content of which this server has every chunk.
     package func completeCopy(of head: FileHead, at key: RecordKey) throws -> FileCopy? {

@@ -18,7 +18,7 @@ package struct FleetChanges: Sendable {
 
     private static let pageSize = 256
 
-    let store: Store
+    let store: StoreReader
 
     /// The merge of every valid change. Does no I/O.
     package var state: FleetState { store.fleetCache.state.withLock { $0 } }
@@ -29,16 +29,6 @@ package struct FleetChanges: Sendable {
     /// Whether this server's site was removed from a scope's group, so it must not be served.
     package func isWithdrawn(_ scope: Scope) -> Bool {
         scope.isOfGroup && state.withdraws(scope, from: store.identity.certificate.ticket)
-    }
-
-    /// Writes a verified change.
-    ///
-    /// - Returns: whether it is new here.
-    package func submit(_ change: FleetChange) async throws -> Bool {
-        do { _ = try await store.write(try request(for: change)) } catch StoreError.exists {
-            return false
-        }
-        return true
     }
 
     /// The write that stores a verified change.
@@ -130,15 +120,6 @@ package struct FleetChanges: Sendable {
         return versions.filter { $0.dot.author.node == server.node }
             .max { $0.record.stamp < $1.record.stamp }
             .flatMap { try? FleetReceipt(decoding: $0.record.body) }
-    }
-
-    /// Writes this server's receipt.
-    ///
-    /// - Returns: false if it was already stored.
-    package func record(_ receipt: FleetReceipt) async throws -> Bool {
-        guard let request = try request(recording: receipt) else { return false }
-        _ = try await store.write(request)
-        return true
     }
 
     /// The write of this server's receipt; nil if it is already stored.

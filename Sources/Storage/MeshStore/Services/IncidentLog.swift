@@ -5,7 +5,6 @@ package import MeshCore
 internal import MeshReplication
 package import MeshRules
 package import MeshTrust
-internal import Synchronization
 
 /// Reads and writes the incident records, which are in the status scope of their site.
 package struct IncidentLog: Sendable {
@@ -26,15 +25,15 @@ package struct IncidentLog: Sendable {
 
     private static let perSiteMax: Int = 1000
 
-    private let store: Store
+    private let store: StoreReader
 
-    package init(_ store: Store) { self.store = store }
+    package init(_ store: StoreReader) { self.store = store }
 
-    package var revisions: Revisions { store.present.withLock { $0.incidentRevisions } }
-    package var findings: Findings { store.present.withLock { $0.findings } }
+    package var revisions: Revisions { store.process.read { $0.incidentRevisions } }
+    package var findings: Findings { store.process.read { $0.findings } }
 
     package func changeFindings(_ change: (inout Findings) -> Void) {
-        store.present.withLock { change(&$0.findings) }
+        store.process.changeFindings(change)
     }
 
     /// Takes over what the last process may not have published.
@@ -53,6 +52,10 @@ package struct IncidentLog: Sendable {
     package func ticket(of server: NodeID) throws -> Ticket? {
         try store.certificates.latest(of: server)?.ticket
             ?? store.certificates.allIncludingRetired().first { $0.node == server }?.ticket
+    }
+
+    package func name(of server: NodeID) throws -> String {
+        try ticket(of: server).map { "\($0.site)/\($0.node)" } ?? server.description
     }
 
     /// The result includes expired incidents, which keep old damage from being reported again.

@@ -7,10 +7,10 @@ internal import MeshRules
 
 /// Answers queries about the stored logs.
 package struct LogReader: Sendable {
-    private let source: any SnapshotSource
+    private let source: StoreReader
     private let mesh: MeshID
 
-    init(source: any SnapshotSource, mesh: MeshID) {
+    init(source: StoreReader, mesh: MeshID) {
         self.source = source
         self.mesh = mesh
     }

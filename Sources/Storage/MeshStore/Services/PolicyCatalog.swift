@@ -30,7 +30,7 @@ package struct KnownPolicy: Sendable {
 
 /// The namespace policies that this node knows.
 package struct PolicyCatalog: Sendable {
-    let store: Store
+    let store: StoreReader
 
     /// The policy of a namespace for new writes, if one is known here.
     package func current(of namespace: String) throws -> NamespacePolicy? {

@@ -12,7 +12,7 @@ package struct RepairGate: Sendable {
     /// How long a corrupt row counts as under repair. No peer may have it, so this must end.
     private static let repairWindow = Duration.seconds(600)
 
-    let store: Store
+    let store: StoreReader
 
     /// Nil while the gate is off.
     private var journal: (any RecoveryStatus)? { store.recovery.withLock { $0 } }
@@ -65,18 +65,19 @@ package struct RepairGate: Sendable {
 
     /// Writes unless a condition would be decided by a key's absence. Reads no disk.
     func write(
-        _ request: WriteRequest, done: @escaping @Sendable (Result<[Receipt], StoreError>) -> Void
+        _ request: WriteRequest, to queue: WriterQueue,
+        done: @escaping @Sendable (Result<[Receipt], StoreError>) -> Void
     ) {
-        guard let journal, journal.awaitsRefill else { return store.submit(.write(request, done)) }
+        guard let journal, journal.awaitsRefill else { return queue.submit(.write(request, done)) }
         let parts = ([request.first] + request.others).filter { part in
             part.writes.contains { $0.condition != .none } && !part.scope.isOfMesh
                 && journal.awaitsRefill(of: part.scope)
         }
-        guard let scope = parts.first?.scope else { return store.submit(.write(request, done)) }
+        guard let scope = parts.first?.scope else { return queue.submit(.write(request, done)) }
         if parts.contains(where: { $0.writes.contains(where: \.condition.acceptsAbsentKey) }) {
             return done(.failure(.repairing(scope)))
         }
-        store.submit(
+        queue.submit(
             .write(request) { result in
                 done(
                     result.mapError {

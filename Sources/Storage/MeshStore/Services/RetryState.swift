@@ -1,25 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import MeshCore
+internal import MeshCore
 package import MeshReplication
 internal import MeshRules
-internal import Synchronization
 
 /// What a store keeps about requests that may have reached several servers.
 package struct RetryState {
-    let store: Store
-
-    /// For each log with a gap, the sequence numbers that its author has to send again.
-    package var historyGaps: [LogName: ClosedRange<UInt64>] {
-        store.present.withLock { $0.historyGaps.ranges }
-    }
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
 
     /// Reads the stored gaps. Corrupt ones are reported as retries that cannot be verified.
     func loadHistoryGaps() throws {
         guard let bytes = try store.records.read({ try $0.mark(HistoryGaps.mark) }) else { return }
         do {
             let gaps = try HistoryGaps(decoding: bytes)
-            store.present.withLock { $0.historyGaps = gaps }
+            store.process.setHistoryGaps(gaps)
         } catch {
             var counts = RuleCounts()
             counts.retriesUnverified = 1
@@ -30,12 +25,12 @@ package struct RetryState {
     /// Cancels the duplicate increments that were waiting for the database to be complete. Any
     /// transaction does that, so this only matters on an idle server.
     package func reconcileDeferred() {
-        let deferred: DeferredClaims = store.present.withLock { $0.deferredClaims }
-        if deferred.areDue(despite: store.accessScopes.missing) { store.submit(.reconcileRetries) }
+        let deferred: DeferredClaims = store.process.read { $0.deferredClaims }
+        if deferred.areDue(despite: store.accessScopes.missing) { writer.submit(.reconcileRetries) }
     }
 
     /// Promises never to apply a request. `done` takes whether that promise is on disk.
     package func fence(_ fence: RequestFence, done: @escaping @Sendable (Bool) -> Void) {
-        store.submit(.fence(fence, done))
+        writer.submit(.fence(fence, done))
     }
 }

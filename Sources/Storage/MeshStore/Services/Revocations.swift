@@ -9,15 +9,13 @@ internal import Synchronization
 
 /// Plans, stores and reapplies revocations.
 package struct Revocations: Sendable {
-    let store: Store
+    let writer: StoreWriter
+    private var store: StoreReader { writer.reader }
 
     /// The inventories that a revocation may name, retained from planning until it is signed.
     final class Plans: Sendable {
         fileprivate let lists = Mutex<[NodeID: [[UInt8]: [UInt8]]]>([:])
     }
-
-    /// Every revocation that is known here, in the order of their hashes.
-    package func all() throws -> [Revocation] { try store.read { try $0.revocations() } }
 
     /// Stores a revocation, and completes with whether it is new here.
     ///
@@ -28,7 +26,7 @@ package struct Revocations: Sendable {
     ) {
         let write = Write(
             .put, revocation.key, contentType: Revocation.contentType, body: revocation.encoded)
-        store.write(WriteRequest(scope: Revocation.scope, writes: [write])) { result in
+        writer.write(WriteRequest(scope: Revocation.scope, writes: [write])) { result in
             switch result {
             case .success: self.writeLists(of: revocation) { done(.success(true)) }
             case .failure(.exists): self.writeLists(of: revocation) { done(.success(false)) }
@@ -39,7 +37,7 @@ package struct Revocations: Sendable {
 
     private func writeLists(of revocation: Revocation, then done: @escaping @Sendable () -> Void) {
         let names = Set(revocation.cuts.flatMap(\.lists))
-        let made = store.revocationPlans.lists.withLock { planned in
+        let made = writer.revocationPlans.lists.withLock { planned in
             let all = planned[revocation.node] ?? [:]
             // Another revocation may name the others.
             let left = all.filter { !names.contains($0.key) }
@@ -63,7 +61,7 @@ package struct Revocations: Sendable {
         _ lists: ArraySlice<WriteRequest>, then done: @escaping @Sendable () -> Void
     ) {
         guard let next = lists.first else { return done() }
-        store.write(next) { result in
+        writer.write(next) { result in
             // The revocation itself is stored, so its caller sees no failure.
             store.reportUnlessExists(result, of: "store the inventory of a revocation")
             self.write(lists.dropFirst(), then: done)
@@ -72,20 +70,10 @@ package struct Revocations: Sendable {
 
     /// Rewrites each known revocation that has lost its record, so that it still replicates.
     package func republishMissing() throws {
-        for revocation in try all()
+        for revocation in try store.allRevocations()
         where try store.get(revocation.key, in: Revocation.scope) == nil {
             add(revocation) { store.report($0, of: "republish a revocation") }
         }
-    }
-
-    /// Whether a node is known to be revoked by its identity.
-    package func isRevoked(_ node: NodeID) -> Bool {
-        store.revoked.contains(node)
-    }
-
-    /// Whether a node, or its ticket, is known to be revoked; cheap enough to ask for each link.
-    package func isRevoked(_ certificate: Certificate) -> Bool {
-        store.revoked.contains(certificate)
     }
 
     /// Revalidates the records against the root document, which may have changed since the last
@@ -107,12 +95,12 @@ package struct Revocations: Sendable {
             }
         }
         apply(revocations, retiring: retired)
-        store.settle()
+        writer.settle()
         try republishMissing()
         for (scope, record) in documents {
             let write = Write(
                 .put, record.key, contentType: record.contentType, body: record.body)
-            store.write(WriteRequest(scope: scope, writes: [write])) {
+            writer.write(WriteRequest(scope: scope, writes: [write])) {
                 store.report($0, of: "republish a document of a retired server")
             }
         }
@@ -125,7 +113,7 @@ package struct Revocations: Sendable {
 
     /// A failure is only reported, because a server must start on a full or read-only disk.
     private func apply(_ revocations: [Revocation], retiring retired: Set<NodeID>) {
-        store.submit(
+        writer.submit(
             .judgeAnew(retired: retired, revocations: revocations) {
                 store.report($0, of: "apply revocations and retired keys")
             })
@@ -171,7 +159,7 @@ package struct Revocations: Sendable {
                 return (cut, frontier)
             }.sorted { $0.cut < $1.cut }
         }
-        store.revocationPlans.lists.withLock {
+        writer.revocationPlans.lists.withLock {
             if $0.count >= StoreLimits.plansKept { $0.removeAll() }
             $0[node] = made
         }

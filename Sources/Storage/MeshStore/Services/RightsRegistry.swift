@@ -16,19 +16,12 @@ package struct RightsRegistry: Sendable {
     private static let pageSize: Int = 500
     private static let releasesMax: Int = 1024
 
-    let store: Store
+    let store: StoreReader
 
     package var directory: RightsDirectory { store.rightsDirectory.withLock { $0 } }
 
     package func apply(_ update: RightsDirectory.Update) {
         store.rightsDirectory.withLock { $0.apply(update) }
-    }
-
-    /// Gives the servers of the counters' sites their shares of what this server holds.
-    package func rebalance(
-        _ counters: [KeyName], done: @escaping @Sendable (Result<Void, StoreError>) -> Void
-    ) {
-        store.submit(.rebalanceRights(counters, done))
     }
 
     package func counterScopes(of site: String) throws -> [Scope] {
@@ -100,13 +93,8 @@ package struct RightsRegistry: Sendable {
     /// Lets this server use its rights without a peer's confirmation; nil stands for all scopes.
     package func confirm(_ scopes: Set<Scope>?) { publish(.confirmed(scopes)) }
 
-    /// The rights change under the lock, so that no transaction begins in between.
     func withholdIfRestored() {
-        let isRestored: Bool = store.present.withLock {
-            guard $0.observeRestore() else { return false }
-            apply(.restored)
-            return true
-        }
+        let isRestored = store.process.observeRestore { apply(.restored) }
         if isRestored { store.observers.rightsReleased(.restored) }
     }
 
@@ -181,14 +169,6 @@ package struct RightsRegistry: Sendable {
         let writes: [Write] =
             try releasing.map { try write(.put, $0) } + restoring.map { try write(.delete, $0) }
         return WriteRequest(scope: scope, writes: writes)
-    }
-
-    /// Ends the release of a server that has returned. The engine repeats this until it succeeds.
-    package func restore(_ node: NodeID) {
-        let operation: String = "end a release of counter rights"
-        store.attempt(operation) {
-            store.write(try request(restoring: [node])) { store.report($0, of: operation) }
-        }
     }
 
     /// Reloads the releases if a transaction may have changed them, before the next one begins.

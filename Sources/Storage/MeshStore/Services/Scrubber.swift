@@ -18,7 +18,7 @@ package struct ScrubStep: Sendable {
 
 /// Verifies every stored commit in small steps, and quarantines what is corrupt.
 package struct Scrubber: Sendable {
-    let store: Store
+    let store: StoreReader
 
     /// Where the last process stopped to scrub.
     package var savedCursor: ScrubCursor {

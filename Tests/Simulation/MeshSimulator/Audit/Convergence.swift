@@ -40,7 +40,7 @@ struct Convergence {
             // A server rewrites records that have lost their signature only after it is in sync
             // with every peer, so allow time for that.
             let isDamaged: Bool = fleet.members.contains { node in
-                node.readStore(reportingTo: log) { try $0.damageCount() } ?? 0 > 0
+                node.readStore(reportingTo: log) { try $0.reader.damageCount() } ?? 0 > 0
             }
             if firstAgreement == nil, isDamaged {
                 firstAgreement = scheduler.now

@@ -26,7 +26,7 @@ enum Digests {
             guard let store = node.store else { return "\(node.name) is down" }
             let own: [(Scope, Digest)]
             do {
-                own = try store.consult { index in
+                own = try store.reader.consult { index in
                     try index.scopes().map { ($0, try index.trie(of: $0).root) }
                 }
             } catch { throw Unreadable(node: node.index, cause: error) }
@@ -50,7 +50,7 @@ enum Digests {
     /// Lists the logs that differ between two servers, and what blocks them.
     private static func describeLogs(of scope: Scope, at pair: [SimulatedNode]) throws -> String {
         let states: [[Author: LogState]] = try pair.map { node in
-            let all = try node.store?.consult { try $0.trie(of: scope).states } ?? []
+            let all = try node.store?.reader.consult { try $0.trie(of: scope).states } ?? []
             return Dictionary(all.map { ($0.author, $0) }, uniquingKeysWith: { first, _ in first })
         }
         let authors: [Author] = Set(states.flatMap(\.keys)).sorted()
@@ -69,7 +69,7 @@ enum Digests {
 
     private static func describeKeys(of scope: Scope, at node: SimulatedNode) -> [String] {
         // These keys only add detail to a difference that is reported with or without them.
-        let states: [KeyState] = (try? node.store?.states(scope, after: nil, limit: 100)) ?? []
+        let states = (try? node.store?.reader.states(scope, after: nil, limit: 100)) ?? []
         return states.map { state in
             let versions = state.versions.map { "\($0.dot) over \($0.record.context.dots)" }
             return "\(state.key): " + versions.joined(separator: " + ")

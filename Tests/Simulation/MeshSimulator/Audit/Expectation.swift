@@ -57,8 +57,8 @@ package struct Expectation: Sendable, Equatable, CustomStringConvertible {
         switch fact {
         case .property(.unsent): holds = Self.unsentCount(engine, at: now) ?? 0 > 0
         case .property(.delivered): holds = Self.unsentCount(engine, at: now) == 0
-        case .property(.intact): holds = try store.damageCount() == 0
-        case .property(.currentSecret): holds = store.identity.secrets.newest == secret
+        case .property(.intact): holds = try store.reader.damageCount() == 0
+        case .property(.currentSecret): holds = store.reader.identity.secrets.newest == secret
         case .stock(let value):
             holds = try CounterClients.value(of: StockAudit.key, at: node) == value
         case .relation(let relation, let name):
@@ -84,20 +84,22 @@ package struct Expectation: Sendable, Equatable, CustomStringConvertible {
         case .unlinked: return other.isUp && !isLinked
         case .knows: return engine.membership.member(other.id) != nil
         case .revoked:
-            let revocations: [Revocation] = try store.revocations.all().filter {
+            let revocations: [Revocation] = try store.reader.allRevocations().filter {
                 $0.node == other.id
             }
             return try !revocations.isEmpty
-                && revocations.allSatisfy { try store.get($0.key, in: Revocation.scope) != nil }
+                && revocations.allSatisfy {
+                    try store.reader.get($0.key, in: Revocation.scope) != nil
+                }
         case .seed: return node.identity.seeds == [other.address.description]
         case .escrow:
             guard let key = node.storageKey, node.escrowAddresses.contains(other.address) else {
                 return false
             }
-            return try other.store?.deposits.key(key.name, of: node.id) == key.key
+            return try other.store?.reader.deposits.key(key.name, of: node.id) == key.key
         case .receipt:
-            let applied = FleetReceipt(store.fleet.state, site: other.site)
-            return try store.fleet.receipt(of: other.identity.certificate) == applied
+            let applied = FleetReceipt(store.reader.fleet.state, site: other.site)
+            return try store.reader.fleet.receipt(of: other.identity.certificate) == applied
         }
     }
 }

@@ -26,12 +26,13 @@ struct IncidentAudit {
 
     static func published(at node: SimulatedNode) throws -> [Incident] {
         guard let store = node.store else { return [] }
-        return try IncidentLog(store).sites().flatMap(IncidentLog(store).all)
+        return try IncidentLog(store.reader).sites().flatMap(IncidentLog(store.reader).all)
     }
 
     func check(at nodes: [SimulatedNode]) throws -> String? {
         for node in nodes {
-            let pending: [Incident] = node.store.map { IncidentLog($0).findings.sorted } ?? []
+            let pending: [Incident] =
+                node.store.map { IncidentLog($0.reader).findings.sorted } ?? []
             for incident in try Self.published(at: node) + pending
             where !justified.contains(incident.kind) {
                 return "\(node.name) has the incident \(incident.id), which no fault explains"

@@ -68,7 +68,7 @@ final class ServerMonitor {
 
     /// Records a coverage mark for each store counter that has risen since the last call.
     func recordCounters(of store: Store, at node: SimulatedNode) {
-        let (new, old) = (store.statistics.counts, self[node].counters)
+        let (new, old) = (store.reader.statistics.counts, self[node].counters)
         self[node].counters = new
         for (counter, mark) in counterMarks where new[keyPath: counter] > old[keyPath: counter] {
             log.mark(mark)

@@ -40,8 +40,10 @@ final class StockAudit {
     /// Reads a running server's counters, unless its store is unchanged.
     func read(_ node: SimulatedNode) {
         guard let store = node.store else { return }
-        if let last = lastRead[node.index], last == (node.process, store.writtenCount) { return }
-        lastRead[node.index] = (node.process, store.writtenCount)
+        if let last = lastRead[node.index], last == (node.process, store.reader.writtenCount) {
+            return
+        }
+        lastRead[node.index] = (node.process, store.reader.writtenCount)
         for site in ledgers.keys.sorted() where [site, "centre"].contains(node.site) {
             let ids: Set<StockLedger.ID>? = node.readStore(reportingTo: log) {
                 try increments(in: Self.scope(of: site), of: $0)
@@ -49,12 +51,12 @@ final class StockAudit {
             if let ids { report(ids, of: site, at: node) }
         }
         // A read that finds corruption starts a transaction.
-        store.settle()
+        store.writer.settle()
     }
 
     private func increments(in scope: Scope, of store: Store) throws -> Set<StockLedger.ID> {
         var ids: Set<StockLedger.ID> = []
-        for (node, cell) in try store.get(RecordKey(Self.key), in: scope)?.cells ?? [] {
+        for (node, cell) in try store.reader.get(RecordKey(Self.key), in: scope)?.cells ?? [] {
             for entry in cell.entries {
                 let name = LogName(scope: scope, author: Author(node: node, life: entry.life))
                 let unlisted: UInt64 = entry.count - UInt64(entry.recent.count)

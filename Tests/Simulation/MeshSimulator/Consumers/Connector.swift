@@ -63,7 +63,7 @@ struct Connector {
         })
         connection = Connection(
             node: node.index, process: node.process,
-            feed: try PagedFeed(store, subscription, filter: filter, pageSize: pageSize))
+            feed: try PagedFeed(store.reader, subscription, filter: filter, pageSize: pageSize))
     }
 
     /// Applies one page. Returns whether another one follows on this connection.
@@ -115,7 +115,7 @@ struct Connector {
     func cells(
         comparedWith shown: [Oracle.Cell: [Oracle.WriteID]], at store: Store
     ) throws -> [Oracle.Cell: [Oracle.WriteID]] {
-        let revoked = try store.read { try $0.facts(Needs()).revoked }
+        let revoked = try store.reader.read { try $0.facts(Needs()).revoked }
         var all: [Oracle.Cell: Set<Oracle.WriteID>] = [:]
         for (scope, rows) in table {
             for row in rows.values {
@@ -123,7 +123,7 @@ struct Connector {
                 if let dot = row.entry {
                     mayHaveMore = dot.sequence <= revoked.end(of: dot.author, in: scope) ?? .max
                 } else if let (key, value) = row.conflict, row.serverChanges < serverChanges {
-                    mayHaveMore = try store.get(key, in: scope)?.value?.record.body == value
+                    mayHaveMore = try store.reader.get(key, in: scope)?.value?.record.body == value
                 }
                 for (cell, values) in row.cells {
                     all[cell, default: []].formUnion(

@@ -57,20 +57,20 @@ final class FeedConsumers {
     /// Reads the feed to its end, and fetches each key that it names.
     private func advance(_ consumer: inout Resident, at node: SimulatedNode, store: Store) throws {
         let isReconnecting: Bool = !consumer.isConnected
-        if consumer.epoch != store.epoch || isReconnecting {
+        if consumer.epoch != store.reader.epoch || isReconnecting {
             consumer.isConnected = true
             let resumed: FeedPosition? =
                 consumer.epoch.isEmpty
-                ? nil : try store.resume(consumer.position, of: consumer.epoch)
-            consumer.epoch = store.epoch
-            consumer.position = resumed ?? store.lastPosition
+                ? nil : try store.reader.resume(consumer.position, of: consumer.epoch)
+            consumer.epoch = store.reader.epoch
+            consumer.position = resumed ?? store.reader.lastPosition
             if resumed == nil { return try resync(at: node, store: store) }
         }
         var hasSiblings: Bool = false
         while true {
-            let (changes, position) = try store.changes(after: consumer.position, limit: 500)
+            let (changes, position) = try store.reader.changes(after: consumer.position, limit: 500)
             for change in changes where !change.scope.namespace.hasPrefix("_") {
-                let state: KeyState? = try store.get(change.key, in: change.scope)
+                let state: KeyState? = try store.reader.get(change.key, in: change.scope)
                 for (cell, values) in apps.shown(state, of: change.key, in: change.scope) {
                     if values.count > 1, change.scope.namespace != "stock" { hasSiblings = true }
                     history.observe(cell, shows: values, at: node)

@@ -22,7 +22,8 @@ struct RoamingConsumer {
 
     func isConnected(to node: SimulatedNode) -> Bool {
         connection.map {
-            $0.node == node.index && $0.process == node.process && $0.epoch == node.store?.epoch
+            $0.node == node.index && $0.process == node.process
+                && $0.epoch == node.store?.reader.epoch
         } ?? false
     }
 
@@ -36,7 +37,7 @@ struct RoamingConsumer {
         let scopes: @Sendable (Scope) -> Bool = { [certificate = node.identity.certificate] in
             !$0.isOfMesh && certificate.allows(.read, $0)
         }
-        let (previous, damage) = (connection?.node, store.damageMet)
+        let (previous, damage) = (connection?.node, store.reader.damageMet)
         var hasResumed: Bool = false
         if !isConnected(to: node) {
             guard moves || previous == nil else { return false }
@@ -65,11 +66,11 @@ struct RoamingConsumer {
                 }
             }
             if page.isCaughtUp {
-                next = try store.bookmarks.make(
+                next = try store.reader.bookmarks.make(
                     at: open.position, of: "apps", since: damage, scopes)
             }
         }
-        (bookmark, bookmarkEpoch) = (next, store.epoch)
+        (bookmark, bookmarkEpoch) = (next, store.reader.epoch)
         return hasResumed && previous != node.index
     }
 
@@ -77,12 +78,12 @@ struct RoamingConsumer {
     private mutating func connect(
         to node: SimulatedNode, store: Store, scopes: @escaping @Sendable (Scope) -> Bool
     ) throws -> Bool {
-        connection = (node.index, node.process, store.epoch)
+        connection = (node.index, node.process, store.reader.epoch)
         let resumed = try bookmark.flatMap {
-            try store.bookmarks.resume($0, of: bookmarkEpoch, scopes)
+            try store.reader.bookmarks.resume($0, of: bookmarkEpoch, scopes)
         }
-        let start = resumed ?? FollowerStart(at: store.lastPosition)
-        feed = PagedFeed(store, from: start, filter: FeedSubscription.Filter(scopes: scopes))
+        let start = resumed ?? FollowerStart(at: store.reader.lastPosition)
+        feed = PagedFeed(store.reader, from: start, filter: FeedSubscription.Filter(scopes: scopes))
         return resumed != nil
     }
 }

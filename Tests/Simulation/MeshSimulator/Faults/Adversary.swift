@@ -38,7 +38,7 @@ final class Adversary {
         if !network.establishedLinks(of: node).isEmpty { liesSent.insert(lie) }
         // The victim is never revoked, because servers do not wait for the dots of a revoked node.
         let victim: SimulatedNode = fleet.centre
-        let author: Author = victim.store?.author ?? Author(node: victim.id, life: Life(1))
+        let author: Author = victim.store?.reader.author ?? Author(node: victim.id, life: Life(1))
         let number: Int = scheduler.draw(below: 6)
         let key: RecordKey = Self.key(number)
         switch lie {
@@ -50,7 +50,7 @@ final class Adversary {
             broadcast(forger.note(key, seen: [Dot(author: nobody, sequence: 1)]), from: node)
             keysWithInventedDots[victim.id, default: []].append(key)
         case .inheritance:
-            let own = Inheritance(life: store.author.life, through: 1 << 20)
+            let own = Inheritance(life: store.reader.author.life, through: 1 << 20)
             broadcast(forger.note(key, inherits: [own]), from: node)
             keysWithInventedDots[node.id, default: []].append(key)
         case .jump: broadcast(forger.note(key, first: 1 << 62), from: node)
@@ -135,7 +135,9 @@ final class Adversary {
                 let victim = fleet.nodes.first(where: { $0.id == revocation.node }),
                 fleet.nodes.allSatisfy({ $0.id == victim.id || !$0.isUp || has(cut, at: $0) })
             else { continue }
-            let state = accomplice.readStore(reportingTo: log) { try $0.get(key, in: Apps.notes) }
+            let state = accomplice.readStore(reportingTo: log) {
+                try $0.reader.get(key, in: Apps.notes)
+            }
             let seen: [Dot] = state?.versions.map(\.dot) ?? []
             let sequence: UInt64 = 1 + scheduler.draw() % cut.through
             let note: CommitsMessage = Forger(victim.identity, generation: cut.life)
@@ -152,7 +154,7 @@ final class Adversary {
         cut.lists.allSatisfy { name in
             let scope: Scope = Inventory.scope(of: cut.scope)
             let list = node.readStore(reportingTo: log) {
-                try $0.get(Inventory.key(of: name), in: scope)
+                try $0.reader.get(Inventory.key(of: name), in: scope)
             }
             return list != nil
         }

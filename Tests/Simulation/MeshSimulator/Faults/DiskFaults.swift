@@ -73,12 +73,13 @@ struct DiskFaults {
     func corrupt(_ target: CorruptionTarget, of node: SimulatedNode) {
         switch target {
         case .database: corruptStopped(node) { node.disk.rot($0, &scheduler.random) }
-        case .value(let key): corruptRecord(of: node) { try $0.get(RecordKey(key), in: Apps.notes) }
+        case .value(let key):
+            corruptRecord(of: node) { try $0.reader.get(RecordKey(key), in: Apps.notes) }
         case .revocation:
             corruptRecord(of: node) { store in
-                let first: Revocation? = try store.revocations.all().first
+                let first: Revocation? = try store.reader.allRevocations().first
                 let state: KeyState? = try first.flatMap {
-                    try store.get($0.key, in: Revocation.scope)
+                    try store.reader.get($0.key, in: Revocation.scope)
                 }
                 if state == nil { log.fail("\(node.name) has no revocation to corrupt") }
                 return state
@@ -134,7 +135,8 @@ struct DiskFaults {
     private func scrubCompletely(_ node: SimulatedNode) {
         scrub(node)
         do {
-            if try node.store?.scrubber.step(after: .beginning, limit: 10_000).found ?? 0 > 0 {
+            if try node.store?.reader.scrubber.step(after: .beginning, limit: 10_000).found ?? 0 > 0
+            {
                 log.fail("the scrub of \(node.name) has missed corrupt commits")
             }
         } catch { log.fail("\(node.name): \(error)") }
@@ -147,12 +149,12 @@ struct DiskFaults {
             var cursor: ScrubCursor = .beginning
             repeat {
                 // The store removes what the last step found before the next one reads.
-                store.settle()
-                let step = try store.scrubber.step(after: cursor)
+                store.writer.settle()
+                let step = try store.reader.scrubber.step(after: cursor)
                 if step.found > 0 { log.say("\(node.name) finds \(step.found) rotten") }
                 cursor = step.next
             } while cursor != .beginning
-            store.settle()
+            store.writer.settle()
         } catch { return servers.storeFailed(at: node, with: error) }
         log.mark(.scrubbed)
         servers.settle(store, at: node)

@@ -149,13 +149,13 @@ final class MachineFaults {
     /// Has a server look for a handoff target. It refuses writes until `finishLeaving`.
     func beginLeaving(_ node: SimulatedNode) {
         guard isRemovable(node), node.isUp, !node.isPaused, let store = node.store else { return }
-        store.refuseWrites(true)
+        store.writer.refuseWrites(true)
         servers.settle(store, at: node)
         guard node.isUp else { return }
         do {
-            servers.post(.handOver(scopes: try store.scopes(), isForced: false), to: node)
+            servers.post(.handOver(scopes: try store.reader.scopes(), isForced: false), to: node)
         } catch {
-            store.refuseWrites(false)
+            store.writer.refuseWrites(false)
             servers.storeFailed(at: node, with: error)
         }
     }
@@ -167,7 +167,7 @@ final class MachineFaults {
             let target = network.peers(of: node).first(where: { $0.id == id && $0.isUp })
         else {
             if case .to = decision { servers.post(.stay, to: node) }
-            node.store?.refuseWrites(false)
+            node.store?.writer.refuseWrites(false)
             return log.mark(.stayed)
         }
         servers.post(.leave, to: node)

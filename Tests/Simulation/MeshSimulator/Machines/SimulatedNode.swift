@@ -123,7 +123,7 @@ final class SimulatedNode {
             }
         } catch { throw StoreError(error) }
         storage.store.identifyCopy(as: "\(inode)")
-        CopyNote(storage.store).identify(origin: nil, isFirstStart: !wasOpened && !isClone)
+        CopyNote(storage.store.reader).identify(origin: nil, isFirstStart: !wasOpened && !isClone)
         wasOpened = true
         storage.store.beat(at: memory?.wall ?? clock.wall)
         return storage

@@ -121,17 +121,17 @@ final class SimulatedNetwork {
 
     func sendBeacon(from: SimulatedNode, counter: UInt64) {
         guard let store = from.store else { return }
-        let secret: MeshSecret = store.identity.secrets.newest
+        let secret: MeshSecret = store.reader.identity.secrets.newest
         let mesh: MeshID = from.identity.root.meshID
         let datagram: [UInt8] = Beacon(
-            epoch: secret.epoch, node: from.id, incarnation: store.incarnation, port: 7374,
+            epoch: secret.epoch, node: from.id, incarnation: store.reader.incarnation, port: 7374,
             counter: counter
         ).encoded(mesh: mesh, key: secret.beaconKey)
         for to in fleet.nodes where to !== from && to.site == from.site {
             carry(datagram, from: from, to: to) { bytes in
                 // A real server also drops a beacon that is truncated, or of an unknown epoch.
                 let beacon = try? Beacon(decoding: bytes, mesh: mesh) {
-                    to.store?.identity.secrets[$0]?.beaconKey
+                    to.store?.reader.identity.secrets[$0]?.beaconKey
                 }
                 guard let beacon else { return }
                 self.deliver(
@@ -201,7 +201,7 @@ final class SimulatedNetwork {
     }
 
     private func openEndpoint(at node: SimulatedNode, dialling address: Address?) -> Endpoint {
-        let own: DataDirectory.Identity = node.store?.identity ?? node.identity
+        let own: DataDirectory.Identity = node.store?.reader.identity ?? node.identity
         let identity = LinkIdentity(
             certificate: own.certificate, key: own.linkKey, root: own.root, secrets: own.secrets,
             version: "0.1.0")

@@ -42,9 +42,9 @@ final class ExpiryWorkers {
             workers[node.index].flatMap { $0.process == node.process ? $0 : nil }
             ?? Worker(
                 process: node.process, startedAt: now,
-                expirer: Expirer(store) { [clock = scheduler.clock] in clock.now })
+                expirer: Expirer(store.writer) { [clock = scheduler.clock] in clock.now })
         let duty = ExpiryDuty(
-            of: store, members: engine.membership.byNode, exchanges: engine.allExchanges,
+            of: store.reader, members: engine.membership.byNode, exchanges: engine.allExchanges,
             uptime: now.since(worker.startedAt), now: now)
         do {
             while try worker.expirer.step(duty, write: { write($0, to: store) }) {}
@@ -57,8 +57,8 @@ final class ExpiryWorkers {
     }
 
     private func write(_ tombstone: WriteRequest, to store: Store) -> StoreError? {
-        let response: Servers.Response? = waitForStore { store.write(tombstone, done: $0) }
-        store.settle()
+        let response: Servers.Response? = waitForStore { store.writer.write(tombstone, done: $0) }
+        store.writer.settle()
         if case .failure(let error)? = response { return error }
         log.mark(.expired)
         return nil

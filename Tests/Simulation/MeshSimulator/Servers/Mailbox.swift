@@ -89,8 +89,8 @@ final class Mailbox: RuntimeScheduler {
     var diskFailure: StoreError? { state.withLock { $0.diskFailure } }
 
     /// Store callbacks that record failures in this mailbox.
-    var observers: Store.Observers {
-        var observers = Store.Observers()
+    var observers: StoreObservers {
+        var observers = StoreObservers()
         observers.failed = { [self] error in state.withLock { $0.diskFailure = error } }
         observers.operationFailed = { [self] operation, error in
             add { $0.failures.append((operation, error)) }

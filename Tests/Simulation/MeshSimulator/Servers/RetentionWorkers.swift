@@ -26,7 +26,8 @@ struct RetentionWorkers {
         var worker: Worker =
             workers[node.index].flatMap { $0.process == node.process ? $0 : nil }
             ?? Worker(
-                process: node.process, erasures: ErasureJob(store: store), purger: Purger(store))
+                process: node.process, erasures: ErasureJob(writer: store.writer),
+                purger: Purger(store.writer))
         if worker.erasures.begin(outcome: .scrubbed) {
             while let step = try worker.erasures.nextStep(pause: {}) {
                 switch step {

@@ -35,7 +35,7 @@ final class ServerProcess {
             marker: SimulatedMarker(files: SimulatedFiles(disk: disk)))
         try runtime.start(observers: mailbox.observers)
         var settings = NodeRuntime.Settings(port: 7374)
-        settings.seeds = storage.store.identity.seeds.compactMap { Address($0) }
+        settings.seeds = storage.store.reader.identity.seeds.compactMap { Address($0) }
         settings.tuning.rewriteInterval = .seconds(5)
         driver = runtime.makeDriver(settings, random: scheduler.draw)
         storeFree = scheduler.now
@@ -50,7 +50,7 @@ final class ServerProcess {
     func end() {
         runtime.stop()
         store.close()
-        store.observe(Store.Observers())
+        store.observe(StoreObservers())
         _ = mailbox.takeMail()
         (calls, ackWaiters, stall) = ([:], [:], DiskStall())
     }

@@ -88,7 +88,7 @@ final class Servers {
         let now: Instant = scheduler.now
         node.firstRequestTime =
             scheduler.chance(0.5) ? now : now.advanced(by: scheduler.jittered(.seconds(8), by: 0.9))
-        monitor.recordStart(of: node, generation: server.store.author.life)
+        monitor.recordStart(of: node, generation: server.store.reader.author.life)
         observer(.started, node)
         schedule(after: .milliseconds(scheduler.draw(below: 1000)), on: node) {
             self.observer(.consumersReconnect, node)
@@ -255,7 +255,8 @@ final class Servers {
         let unblocked = server.stall.tick(isHung: node.disk.fault == .hung, at: scheduler.now)
         if server.stall.condition != before {
             log.mark(.diskStalled)
-            server.store.suspend(with: before == .working ? .unavailable("the disk hangs") : nil)
+            server.store.writer.suspend(
+                with: before == .working ? .unavailable("the disk hangs") : nil)
             var host = HostState()
             host.diskCondition = server.stall.condition
             server.mailbox.post(.host(host))
@@ -350,7 +351,7 @@ final class Servers {
 
     /// Returns whether the process has survived the changes.
     private func noteChanges(of store: Store, at node: SimulatedNode) -> Bool {
-        store.settle()
+        store.writer.settle()
         if endIfDiskFailed(node) { return false }
         monitor.recordCounters(of: store, at: node)
         observer(.storeChanged, node)
@@ -371,7 +372,7 @@ final class Servers {
     /// A call that reaches a hung disk before the server has noticed gets no response.
     func submit(_ calls: [Call], to node: SimulatedNode) {
         guard let server = node.server, !calls.isEmpty,
-            node.disk.fault != .hung || server.store.suspension != nil
+            node.disk.fault != .hung || server.store.reader.suspension != nil
         else { return }
         let requests: [(number: Int, request: WriteRequest)] = calls.map { call in
             let number: Int = server.nextCallNumber()
@@ -379,7 +380,7 @@ final class Servers {
             return (number, call.request)
         }
         let (store, mailbox, writes) = (server.store, server.mailbox, server.runtime.writes)
-        let transactions: Int = store.writtenCount
+        let transactions: Int = store.reader.writtenCount
         let inputs: [Input] = mailbox.intercept {
             writes.write(requests[0].request, within: Self.clientTimeout) { response in
                 mailbox.add { $0.responses.append((requests[0].number, response)) }
@@ -389,10 +390,10 @@ final class Servers {
                     }
                 }
             }
-            store.settle()
+            store.writer.settle()
         }
         guard noteChanges(of: store, at: node) else { return }
-        if calls.count > 2, store.writtenCount == transactions + 2 { log.mark(.groupCommit) }
+        if calls.count > 2, store.reader.writtenCount == transactions + 2 { log.mark(.groupCommit) }
         monitor.record(localCommits: inputs)
         var mail: Mailbox.Mail = mailbox.takeMail()
         respond(exchange(&mail.responses, with: []), from: server, at: node, thenPosting: inputs)
@@ -440,7 +441,9 @@ final class Servers {
     func importRevocation(_ revocation: Revocation, at node: SimulatedNode) {
         whenDiskResponds(at: node) { [self] in
             guard let store = node.store else { return }
-            guard case .success? = waitForStore({ store.revocations.add(revocation, done: $0) })
+            guard
+                case .success? = waitForStore({ store.writer.revocations.add(revocation, done: $0) }
+                )
             else {
                 if node.disk.fault == .full || endIfDiskFailed(node) { return }
                 return log.fail("\(node.name) rejects a revocation")

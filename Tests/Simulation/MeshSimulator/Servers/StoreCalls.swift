@@ -25,7 +25,8 @@ extension SimulatedNode {
 
     /// Whether a fault explains the failure of an operation after which the server carries on.
     func mayFailOperation(with error: any Error) -> Bool {
-        hasFault(explaining: error) || StoreError(error) == .diskFull || store?.suspension != nil
+        hasFault(explaining: error) || StoreError(error) == .diskFull
+            || store?.reader.suspension != nil
             || (usesCorruptNotes && StoreError(error).isCorruptOrReadOnly)
     }
 

@@ -92,7 +92,7 @@ extension Apps {
                 key = try RecordKey("n/\(number)/\(generation)")
                 cell = Self.cell(scope, key)
             }
-            let seen = shown(try store.get(key, in: scope), of: key, in: scope)[cell] ?? []
+            let seen = shown(try store.reader.get(key, in: scope), of: key, in: scope)[cell] ?? []
             history.observe(cell, shows: seen, at: node)
             let id = history.oracle.write(cell, .log, isDeletion: false, saw: seen, on: node.index)
             let place = increments[cell, default: []].count
@@ -109,7 +109,7 @@ extension Apps {
         _ node: SimulatedNode, _ store: Store, scope: Scope, random: inout SeededGenerator
     ) throws -> Prepared? {
         let key = try RecordKey("o/\(random.next() % 4)")
-        let state = try store.get(key, in: scope)
+        let state = try store.reader.get(key, in: scope)
         let seen = shown(state, of: key, in: scope)
         for (cell, values) in seen.sorted(by: { $0.key < $1.key }) {
             history.observe(cell, shows: values, at: node)

@@ -76,10 +76,10 @@ final class Apps {
     /// Reads every value in a store, except those of system namespaces.
     func everything(_ store: Store) throws -> [Oracle.Cell: [Oracle.WriteID]] {
         var all: [Oracle.Cell: [Oracle.WriteID]] = [:]
-        for scope in try store.scopes() where !scope.namespace.hasPrefix("_") {
+        for scope in try store.reader.scopes() where !scope.namespace.hasPrefix("_") {
             var after: RecordKey?
             while true {
-                let page = try store.states(scope, after: after, limit: 200)
+                let page = try store.reader.states(scope, after: after, limit: 200)
                 for state in page {
                     for (cell, values) in shown(state, of: state.key, in: scope)
                     where !values.isEmpty {
@@ -100,7 +100,7 @@ final class Apps {
         _ node: SimulatedNode, _ store: Store, namespace: String,
         random: inout SeededGenerator
     ) throws -> Prepared? {
-        guard let policy = try store.policies.current(of: namespace) else { return nil }
+        guard let policy = try store.reader.policies.current(of: namespace) else { return nil }
         let isCentral = node.identity.certificate.ticket.isCentral
         if policy.writers == .central, !isCentral { return nil }
         let scope = policy.scope(of: namespace, site: node.site)
@@ -116,7 +116,7 @@ final class Apps {
         var parts: [[Prepared.Part]] = []
         for _ in 0..<count {
             let (key, kind) = try choose(policy.merge, &random)
-            let state = try store.get(key, in: scope)
+            let state = try store.reader.get(key, in: scope)
             let isFirst = shown[key] == nil
             let cell = Self.cell(scope, key)
             let seen = shown[key] ?? self.shown(state, of: key, in: scope)[cell] ?? []

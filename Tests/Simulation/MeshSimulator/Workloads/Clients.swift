@@ -52,7 +52,7 @@ final class Clients {
         guard let store = node.store, !node.isCorrupt else { return }
         do {
             let key = try RecordKey("k/\(scheduler.draw(below: 6))")
-            let state: KeyState? = try store.get(key, in: Apps.notes)
+            let state: KeyState? = try store.reader.get(key, in: Apps.notes)
             let holdsValue: Bool = state?.versions.contains { $0.record.kind == .put } ?? false
             var write = Write(.put, key, body: Array("never".utf8))
             var before: [Write] = []
@@ -109,7 +109,7 @@ final class Clients {
     ) {
         guard let dot = receipts.compactMap(\.dot).max(), dot.author.node == node.id else { return }
         let name = LogName(scope: prepared.request.scope, author: dot.author)
-        let end = node.readStore(reportingTo: log) { try $0.logs.end(of: name) }
+        let end = node.readStore(reportingTo: log) { try $0.reader.logs.end(of: name) }
         guard let end, end.through >= dot.sequence else { return }
         let ids: [Oracle.WriteID] = zip(prepared.parts, receipts).filter { $0.1.dot != nil }
             .flatMap { $0.0.map(\.id) }
@@ -167,12 +167,12 @@ final class Clients {
         do {
             shown = try zip(prepared.parts, prepared.request.first.writes).map { parts, write in
                 let cells = apps.shown(
-                    try store.get(write.key, in: scope), of: write.key, in: scope)
+                    try store.reader.get(write.key, in: scope), of: write.key, in: scope)
                 return parts.map { (id: $0.id, saw: cells[$0.cell] ?? []) }
             }
         } catch { return servers.storeFailed(at: node, with: error) }
         let site: Set<Oracle.DiskID> = fleet.disks(at: node.site)
-        let authorBefore: Author = store.author
+        let authorBefore: Author = store.reader.author
         servers.write(prepared.request, at: node) { [self] response in
             if case .failure(.idempotencyMismatch) = response {
                 return log.fail("\(node.name) mistakes a retry for a different request")
@@ -188,7 +188,7 @@ final class Clients {
                 let isOld = scope.namespace == "stock" && parts.contains { $0.saw.contains($0.id) }
                 // A clone shares its original's node ID, so compare the writer generation too.
                 let isDuplicate: Bool =
-                    [authorBefore, node.store?.author].contains(dot.author)
+                    [authorBefore, node.store?.reader.author].contains(dot.author)
                     && !firstDots.contains(dot) && !isOld
                     && duplicates[scope, default: []].insert(dot).inserted
                 for (id, saw) in parts {

@@ -25,7 +25,7 @@ struct CounterClients {
     /// Subtracts from the bounded counter or, one time in four, adds to it.
     func sell(at node: SimulatedNode) {
         do {
-            guard let policy = try node.store?.policies.current(of: Self.namespace),
+            guard let policy = try node.store?.reader.policies.current(of: Self.namespace),
                 policy.writers != .central || node.site == "centre"
             else { return }
             let amount = Int64(scheduler.draw(in: 1...4) * (scheduler.draw(below: 4) == 0 ? 3 : -1))
@@ -61,8 +61,8 @@ struct CounterClients {
     /// The retry reaches `node` while the card is empty. The first attempt reaches a neighbour, at
     /// once or late, after a top-up.
     private func payWithEmptyCard(at node: SimulatedNode, under policy: NamespacePolicy) throws {
-        guard let other = fleet.neighbour(of: node), let otherID = other.store?.author.node,
-            try node.store?.certificates.latest(of: otherID) != nil
+        guard let other = fleet.neighbour(of: node), let otherID = other.store?.reader.author.node,
+            try node.store?.reader.certificates.latest(of: otherID) != nil
         else { return }
         let card = try RecordKey("card-\(scheduler.draw())")
         let topUp = request(Write(.increment(100), card), named: "top-up", under: policy, at: node)
@@ -97,7 +97,9 @@ struct CounterClients {
     /// Adds one to the busy counter. One request in six also reaches a neighbour, at once or late.
     func rush(at node: SimulatedNode) {
         do {
-            guard let policy = try node.store?.policies.current(of: Self.namespace) else { return }
+            guard let policy = try node.store?.reader.policies.current(of: Self.namespace) else {
+                return
+            }
             let write = Write(.increment(1), try RecordKey(Self.busyKey))
             let request: WriteRequest = request(write, named: "rush", under: policy, at: node)
             history.rush.recordRequest(1, at: node.site)
@@ -158,7 +160,9 @@ struct CounterClients {
 
     /// A malformed value reads as `Int64.min`, which no ledger accepts.
     static func value(of key: String, at node: SimulatedNode) throws -> Int64? {
-        guard let state = try node.store?.get(RecordKey(key), in: StockAudit.scope(of: node.site))
+        guard
+            let state = try node.store?.reader.get(
+                RecordKey(key), in: StockAudit.scope(of: node.site))
         else { return nil }
         let text = String(decoding: state.value?.record.body ?? [], as: UTF8.self)
         return Int64(text.dropFirst(#"{"value":"#.count).dropLast()) ?? .min

@@ -38,7 +38,9 @@ final class MeshOperator {
 
     /// Defines a namespace at a central server, unless that server has a policy for it.
     func define(_ namespace: String, as policy: NamespacePolicy, at node: SimulatedNode) {
-        let existing = node.readStore(reportingTo: log) { try $0.policies.current(of: namespace) }
+        let existing = node.readStore(reportingTo: log) {
+            try $0.reader.policies.current(of: namespace)
+        }
         guard node.isUp, existing == nil else { return }
         let definition: WriteRequest
         do { definition = try request(defining: namespace, as: policy, at: node) } catch {
@@ -72,7 +74,7 @@ final class MeshOperator {
     /// Releases a stopped server's rights, which are its shares of the bounded counters.
     func releaseRights(of node: SimulatedNode, through other: SimulatedNode) {
         let request: WriteRequest? = other.readStore(reportingTo: log) {
-            try $0.rights.request(releasing: [node.id], restoring: [other.id])
+            try $0.reader.rights.request(releasing: [node.id], restoring: [other.id])
         }
         guard let request, !node.isUp else {
             return log.fail("a release needs \(node.name) down and \(other.name) up")
@@ -88,7 +90,7 @@ final class MeshOperator {
     func revoke(_ node: SimulatedNode, through witness: SimulatedNode, tries: Int = 30) {
         let evidence = witness.readStore(reportingTo: log) { store in
             (
-                try store.revocations.planCutoffs(of: node.id, before: nil),
+                try store.writer.revocations.planCutoffs(of: node.id, before: nil),
                 try apps.everything(store)
             )
         }

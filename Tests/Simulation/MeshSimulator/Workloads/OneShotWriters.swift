@@ -36,8 +36,9 @@ struct Visitors {
                     policy: policy.id(for: "notes", in: mesh), key: visitor.nodeKey, mesh: mesh)
                 let message = CommitsMessage(
                     scope: Apps.notes, author: author, after: 0, through: 1, commits: [commit])
-                try store.certificates.add(visitor.certificate)
-                _ = try waitForStore { store.ingest([ReceivedCommits(message)], done: $0) }?.get()
+                try store.reader.certificates.add(visitor.certificate)
+                _ = try waitForStore { store.writer.ingest([ReceivedCommits(message)], done: $0) }?
+                    .get()
                 history.oracle.acknowledge(id)
             }
             servers.settle(store, at: node)

@@ -51,7 +51,9 @@ final class ReceiptClients {
     func check(at centre: SimulatedNode) throws -> String? {
         var all: [SerialNumber: KeyName] = printed
         for name in sent {
-            guard let state = try centre.store?.get(name.key, in: name.scope) else { continue }
+            guard let state = try centre.store?.reader.get(name.key, in: name.scope) else {
+                continue
+            }
             for number in state.versions.flatMap(state.numbers)
             where all.updateValue(name, forKey: number) ?? name != name {
                 return "two receipts have number \(number.number) of \(number.series)"

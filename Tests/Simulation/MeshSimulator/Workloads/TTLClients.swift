@@ -43,7 +43,7 @@ final class HoldClients {
         }
         scheduler.schedule(after: .seconds(Self.ttlSeconds) - .milliseconds(10)) { [log] in
             let isGone: Bool? = node.readStore(reportingTo: log) {
-                try $0.get(key, in: scope)?.value == nil
+                try $0.reader.get(key, in: scope)?.value == nil
             }
             if isAcknowledged, isGone == true { log.fail("\(text) expired early at \(node.name)") }
         }
@@ -52,7 +52,8 @@ final class HoldClients {
     /// Returns a key that a converged server still shows, or nil.
     func check(at nodes: [SimulatedNode]) throws -> String? {
         for node in nodes {
-            for name in names where try node.store?.get(name.key, in: name.scope)?.value != nil {
+            for name in names
+            where try node.store?.reader.get(name.key, in: name.scope)?.value != nil {
                 return "\(name.key) has not expired at \(node.name)"
             }
         }

@@ -41,7 +41,9 @@ struct TrustOperator {
     func setSeed(to seed: SimulatedNode, at node: SimulatedNode) {
         let change: FleetChange = trust.fleetChange(
             .seeds([seed.address]), created: node.clock.wall)
-        guard let request = node.readStore(reportingTo: log, { try $0.fleet.request(for: change) })
+        guard
+            let request = node.readStore(
+                reportingTo: log, { try $0.reader.fleet.request(for: change) })
         else { return log.fail("\(node.name) cannot be asked to change the seeds") }
         servers.write(request, at: node)
     }
@@ -62,7 +64,7 @@ struct TrustOperator {
             }) == true
         else { return log.fail("\(node.name) does not list \(waiting.name) as waiting") }
         let approved: Certificate = trust.approve(waiting.identity.certificate)
-        do { servers.post(try .admitting(approved, to: store), to: node) } catch {
+        do { servers.post(try .admitting(approved, to: store.reader), to: node) } catch {
             servers.storeFailed(at: node, with: error)
         }
     }

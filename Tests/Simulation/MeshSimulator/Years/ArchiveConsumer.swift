@@ -44,7 +44,7 @@ struct ArchiveConsumer {
             }
             for item in page.items {
                 if narrates { print("the consumer receives \(Self.describe(item))") }
-                apply(item, mesh: store.identity.root.meshID)
+                apply(item, mesh: store.reader.identity.root.meshID)
             }
             let (position, changes) = feed.takeProgress()
             cursor = position.text
@@ -69,7 +69,7 @@ struct ArchiveConsumer {
             subscription.scopes[scope] = restored
         }
         return try PagedFeed(
-            store, subscription, filter: FeedSubscription.Filter(scopes: { !$0.isOfMesh }))
+            store.reader, subscription, filter: FeedSubscription.Filter(scopes: { !$0.isOfMesh }))
     }
 
     private static func describe(_ item: FeedItem) -> String {

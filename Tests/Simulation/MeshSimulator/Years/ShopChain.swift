@@ -73,7 +73,7 @@ final class ShopChain {
     /// Writes, and fails the run unless the server acknowledges.
     func write(_ request: WriteRequest, at node: SimulatedNode) throws {
         let store = try store(of: node)
-        if case .failure(let error)? = waitForStore({ store.write(request, done: $0) }) {
+        if case .failure(let error)? = waitForStore({ store.writer.write(request, done: $0) }) {
             throw RunFailure(
                 reason: "\(node.name) refuses a write to \(request.scope): \(error)")
         }
@@ -154,7 +154,7 @@ final class ShopChain {
     func digestsAgree() throws -> Bool {
         let nodes = connected
         let roots = try nodes.map { node in
-            try store(of: node).consult { index in
+            try store(of: node).reader.consult { index in
                 Dictionary(
                     uniqueKeysWithValues: try index.scopes().map {
                         ($0, try index.trie(of: $0).root)

@@ -137,7 +137,8 @@ final class ShopClients {
     // MARK: Reading
 
     private func read(_ key: String, in scope: Scope, at node: SimulatedNode) throws -> [Int] {
-        let values = Self.values(of: try chain.store(of: node).get(RecordKey(key), in: scope))
+        let values = Self.values(
+            of: try chain.store(of: node).reader.get(RecordKey(key), in: scope))
         let cell = Oracle.Cell(scope: scope.description, key: key)
         try Self.attribute(to: node.name) { try oracle.check(cell, shows: values, at: node.index) }
         return values
@@ -149,7 +150,7 @@ final class ShopClients {
         try oracle.noteArrivals { cell in
             guard let scope = Scope(cell.scope) else { return [] }
             return try stores.flatMap {
-                Self.values(of: try $0.get(RecordKey(cell.key), in: scope))
+                Self.values(of: try $0.reader.get(RecordKey(cell.key), in: scope))
             }
         }
     }
@@ -158,9 +159,9 @@ final class ShopClients {
     func view(at node: SimulatedNode) throws -> RetentionOracle.View {
         let store = try chain.store(of: node)
         var view: RetentionOracle.View = [:]
-        for scope in try store.scopes() where !scope.isOfMesh {
+        for scope in try store.reader.scopes() where !scope.isOfMesh {
             let name = scope.description
-            for state in try store.states(scope, after: nil, limit: .max) {
+            for state in try store.reader.states(scope, after: nil, limit: .max) {
                 let values = Self.values(of: state)
                 if values.isEmpty { continue }
                 view[Oracle.Cell(scope: name, key: state.key.description)] = values

@@ -127,11 +127,11 @@ struct ShopOperator {
     private mutating func erase(_ prefix: String, in scope: Scope) throws {
         let centre = chain.centre
         let states = try chain.store(of: centre)
-            .list(scope, prefix: Array(prefix.utf8), after: nil, limit: .max)
+            .reader.list(scope, prefix: Array(prefix.utf8), after: nil, limit: .max)
         guard !states.isEmpty else { throw RunFailure(reason: "\(scope) is empty") }
         let state = pick(states)
         cluster.log.say("\(state.key) of \(scope) is erased")
-        let misdated = try chain.store(of: centre).purges.misdatedPlaces(in: scope)
+        let misdated = try chain.store(of: centre).writer.purges.misdatedPlaces(in: scope)
         let erasure = try cluster.trust.erasure(
             of: state.key, in: scope, before: chain.trueTime,
             places: Context(state.stored.flatMap { $0.record.context.dots + [$0.dot] } + misdated))
@@ -147,7 +147,7 @@ struct ShopOperator {
         let (victim, witness) = (chain.firstCentre, chain.secondCentre)
         let days = min(retentionDays / 3, 10)
         let since = pick([nil, chain.morning - UInt64(days) * 86_400_000])
-        let cuts = try chain.store(of: witness).revocations.planCutoffs(
+        let cuts = try chain.store(of: witness).writer.revocations.planCutoffs(
             of: victim.id, before: since
         ).map(\.cut)
             .filter { $0.through > 0 }

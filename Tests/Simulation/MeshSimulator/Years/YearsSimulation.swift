@@ -97,7 +97,7 @@ package final class YearsSimulation {
             let view = try converge()
             let values = view.filter { $0.key.scope == ShopClients.customers.description }
             report.counts[.tombstonesLeft] =
-                try chain.store(of: chain.centre).liveCount(in: ShopClients.customers)
+                try chain.store(of: chain.centre).reader.liveCount(in: ShopClients.customers)
                 - values.values.joined().count
         } catch {
             report.failure = "day \(clients.oracle.today): \(error)"

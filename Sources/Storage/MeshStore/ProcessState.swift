@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import Synchronization
+
+/// The in-memory state that each transaction passes to the next, and the corrected clock.
+final class ProcessState: Sendable {
+    /// How many earlier writer generations of this process are remembered. A generation ends when
+    /// another machine writes in it.
+    private static let livesMax: Int = 64
+
+    struct Values {
+        var life: Life
+        /// How many sequence numbers this writer generation has used.
+        var written: UInt64
+        var epoch: [UInt8]
+        var wasRolledBack: Bool
+        var earlier: [Life] = []
+        var pulse: Pulse = Pulse()
+        var vmClock: VMClock?
+        /// Whether the hypervisor has reported a restore since the last transaction began.
+        var isRestored: Bool = false
+        var copyID: UInt64 = 0
+        var originID: UInt64?
+        var stamp: HybridTime = HybridTime(0)
+        var clockCorrection: Int64 = 0
+        var deferredClaims: DeferredClaims = DeferredClaims()
+        var historyGaps: HistoryGaps = HistoryGaps()
+        var ruleCache: RuleCache = RuleCache()
+        var findings: Findings = Findings()
+        var incidentRevisions: IncidentLog.Revisions = IncidentLog.Revisions()
+    }
+
+    let random: @Sendable (Int) -> [UInt8]
+    private let wall: @Sendable () -> UInt64
+    private let machine: (any MachineMemory)?
+    private let values: Mutex<Values>
+
+    init(
+        _ start: StartDecision, wasRolledBack: Bool, machine: (any MachineMemory)?,
+        random: @escaping @Sendable (Int) -> [UInt8], wall: @escaping @Sendable () -> UInt64
+    ) {
+        self.random = random
+        self.wall = wall
+        self.machine = machine
+        values = Mutex(
+            Values(
+                life: start.life, written: start.written, epoch: start.epoch,
+                wasRolledBack: wasRolledBack))
+    }
+
+    func read<Value: Sendable>(_ select: (Values) -> Value) -> Value {
+        values.withLock { select($0) }
+    }
+
+    var milliseconds: UInt64 {
+        UInt64(max(0, Int64(clamping: wall()) &- values.withLock { $0.clockCorrection }))
+    }
+
+    func setClockCorrection(_ offset: Int64) { values.withLock { $0.clockCorrection = offset } }
+    func setEpoch(_ epoch: [UInt8]) { values.withLock { $0.epoch = epoch } }
+    func setHistoryGaps(_ gaps: HistoryGaps) { values.withLock { $0.historyGaps = gaps } }
+    func setCopyID(_ id: UInt64) { values.withLock { $0.copyID = id } }
+    func setOriginID(_ id: UInt64?) { values.withLock { $0.originID = id } }
+
+    func changeFindings(_ change: (inout Findings) -> Void) {
+        values.withLock { change(&$0.findings) }
+    }
+
+    // MARK: Transactions
+
+    func beginTransaction(after feedEnd: FeedPosition, rights: RightsRegistry) -> RuleInput {
+        let now = milliseconds
+        // These bits also name series and transfers. Two copies of a virtual machine must not share
+        // them, so none are drawn in advance.
+        let bits = random(16)
+        // A machine that is restored twice may draw the same bits twice.
+        let spare = Life(drawn: UInt64(littleEndianBytes: bits) ^ now)
+        return values.withLock { values in
+            if values.isRestored { values.wasRolledBack = true }
+            values.isRestored = false
+            var input = RuleInput(
+                life: values.life, earlier: values.earlier,
+                hasSkipped: values.pulse.beginTransaction(at: wall()),
+                isFeedAhead: feedEnd >= FeedPosition(at: now), spareLife: spare,
+                spareEpoch: Array(bits.suffix(8)), stamp: values.stamp, wall: now,
+                rights: rights.directory)
+            input.deferredClaims = values.deferredClaims
+            input.historyGaps = values.historyGaps
+            input.copyID = values.copyID
+            input.wasRolledBack = values.wasRolledBack
+            input.cache = values.ruleCache
+            input.findings = values.findings
+            return input
+        }
+    }
+
+    /// Takes over what a committed transaction leaves for the next.
+    func adopt(_ conclusion: Conclusion) {
+        values.withLock { values in
+            if conclusion.life != values.life {
+                if !values.pulse.endLife() {
+                    values.earlier = (values.earlier + [values.life]).suffix(Self.livesMax)
+                }
+                values.life = conclusion.life
+                values.written = 0
+            }
+            for message in conclusion.committed where message.author.life == values.life {
+                // Bounded: this process has written each of these sequence numbers.
+                values.written += message.through - message.after
+            }
+            values.epoch = conclusion.epoch ?? values.epoch
+            values.stamp = conclusion.stamp
+            values.wasRolledBack = false
+            values.deferredClaims = conclusion.deferredClaims
+            values.historyGaps = conclusion.historyGaps
+            values.ruleCache = conclusion.cache
+            values.findings.add(conclusion.findings)
+            values.incidentRevisions.note(conclusion.touched)
+        }
+    }
+
+    // MARK: Detecting rollbacks
+
+    /// Records how far the store has come, so that the next process can detect a rollback.
+    func leaveMark(at position: FeedPosition) {
+        values.withLock {
+            let mark = StartMark(epoch: $0.epoch, position: position, written: $0.written)
+            machine?.write($0.pulse.hasSkipped ? .none : mark)
+        }
+    }
+
+    /// Clears the mark if the process was paused or restored. See `Pulse`.
+    func beat(at wall: UInt64) {
+        values.withLock { if $0.pulse.beat(at: wall) || $0.isRestored { machine?.write(.none) } }
+    }
+
+    func attach(_ clock: VMClock) {
+        values.withLock {
+            $0.vmClock = clock
+            _ = $0.pulse.observe(machineGeneration: clock.generation)
+        }
+    }
+
+    /// Returns true once for each restore that the hypervisor reports.
+    ///
+    /// - Parameter onRestore: runs under the lock, so that no transaction begins in between.
+    func observeRestore(_ onRestore: () -> Void) -> Bool {
+        values.withLock {
+            guard $0.pulse.observe(machineGeneration: $0.vmClock?.generation) else { return false }
+            $0.isRestored = true
+            onRestore()
+            return true
+        }
+    }
+}
+
+extension UInt64 {
+    init(littleEndianBytes bytes: [UInt8]) {
+        self = bytes.prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
+    }
+}

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshReplication
+internal import MeshRules
+package import MeshTrust
+
+/// The callbacks through which a store reports its events.
+package struct StoreObservers: Sendable {
+    /// Commits of this node, durable, ready for peers.
+    package var committed: @Sendable ([CommitsMessage]) -> Void = { _ in }
+    /// Runs the step that calls `committed` and answers the jobs of one transaction.
+    package var answering: @Sendable (() -> Void) -> Void = { $0() }
+    /// Something changed.
+    package var changed: @Sendable (FeedNews) -> Void = { _ in }
+    /// Nodes were revoked; of their logs only what stands is left.
+    package var revoked: @Sendable ([Revocation]) -> Void = { _ in }
+    /// Groups or seeds were changed. The argument merges only the new changes.
+    package var fleetChanged: @Sendable (FleetState) -> Void = { _ in }
+    /// Records have rotted, and are missing: others may have them.
+    package var damaged: @Sendable () -> Void = {}
+    /// The servers whose counter rights are released or handed over have changed.
+    package var rightsReleased: @Sendable (RightsDirectory.Update) -> Void = { _ in }
+    /// The disk failed; no further write will be acknowledged.
+    package var failed: @Sendable (StoreError) -> Void = { _ in }
+    /// An operation failed that has no caller to return its error to. The store keeps running.
+    package var operationFailed: @Sendable (_ operation: String, any Error) -> Void = { _, _ in
+    }
+    /// Whether the present thread may wait for the disk. Debug builds ask at each read.
+    package var mayWait: @Sendable () -> Bool = { true }
+
+    package init() {}
+}
+
+extension StoreReader {
+    /// Runs work that has no caller to return an error to, and reports its failure.
+    ///
+    /// - Parameter operation: completes the phrase "cannot …" in the log.
+    @discardableResult
+    package func attempt<Value>(_ operation: String, _ work: () throws -> Value) -> Value? {
+        do { return try work() } catch {
+            observers.operationFailed(operation, error)
+            return nil
+        }
+    }
+
+    /// Awaits work that has no caller to return an error to, and reports its failure.
+    package func attempt(_ operation: String, _ work: () async throws -> Void) async {
+        do { try await work() } catch { observers.operationFailed(operation, error) }
+    }
+
+    /// Reports the failure of an operation on a file beside the store.
+    package func report(operation: String, error: any Error) {
+        observers.operationFailed(operation, error)
+    }
+
+    /// Reports the failure of a job whose result nobody waits for.
+    package func report<Value>(_ result: Result<Value, StoreError>, of operation: String) {
+        attempt(operation) { try result.get() }
+    }
+
+    /// Reports the failure of a write that is just as good if its key exists already.
+    func reportUnlessExists(_ result: Result<[Receipt], StoreError>, of operation: String) {
+        if case .failure(.exists) = result { return }
+        report(result, of: operation)
+    }
+
+    /// Reports that a list was cut off at its limit, for callers that must go on with a part.
+    ///
+    /// - Parameter items: names them in the plural.
+    package func reportTruncation(of items: String, at limit: Int) {
+        observers.operationFailed(
+            "read all \(items)", StoreError.limit("only the first \(limit) are read"))
+    }
+}

@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshCrypto
+internal import MeshReplication
+package import MeshRules
+internal import MeshTrust
+internal import Synchronization
+
+/// The read side of a store: snapshots, caches, and the directories derived from the records.
+///
+/// It cannot write a record. It can store local data, namely notes and certificates, and it queues
+/// the repair of any corruption that a read finds.
+package final class StoreReader: Sendable {
+    package let identity: DataDirectory.Identity
+    /// Encrypts this server's records at rest; nil if they are not encrypted.
+    package let seal: StorageSeal?
+    /// The number by which neighbours know this process.
+    package let incarnation: Incarnation
+    package let notes: any NoteStore
+    package let revoked: RevokedSet
+    package let purging: PurgeState
+    package let statistics: StoreStatistics
+    /// The records, if they are in a database server.
+    package let leased: (any LeasedStore)?
+
+    let records: any RecordStore
+    let process: ProcessState
+    let caches: ReadCaches = ReadCaches()
+
+    // The parts below are views that refer to the reader, so it holds their state for them.
+    let certificateCache: CertificateDirectory.Cache
+    let fleetCache: FleetChanges.Cache = FleetChanges.Cache()
+    let recovery: Mutex<(any RecoveryStatus)?> = Mutex(nil)
+    let accessState: Mutex<AccessScopes.State> = Mutex(AccessScopes.State())
+    let permanentSet: Mutex<PermanentSet> = Mutex(PermanentSet())
+    let rightsDirectory: Mutex<RightsDirectory>
+
+    /// The data directory stays locked as long as any part of the store is in use.
+    private let lock: DataDirectory.Lock?
+    private let queue: WriterQueue
+    private let listeners: Mutex<StoreObservers> = Mutex(StoreObservers())
+    private let feedEnd: Mutex<FeedTail>
+
+    init(
+        records: any RecordStore, notes: any NoteStore, identity: DataDirectory.Identity,
+        lock: DataDirectory.Lock?, seal: StorageSeal?, lease: WriterLease, process: ProcessState,
+        queue: WriterQueue, statistics: StoreStatistics
+    ) throws {
+        revoked = try records.read { RevokedSet(try $0.revocations(), retired: try $0.retired()) }
+        purging = try records.read { try PurgeState($0, root: identity.root) }
+        self.records = records
+        self.notes = notes
+        self.identity = identity
+        self.lock = lock
+        self.seal = seal
+        self.process = process
+        self.queue = queue
+        self.statistics = statistics
+        incarnation = lease.start.incarnation
+        leased = records as? any LeasedStore
+        feedEnd = Mutex(FeedTail(at: lease.feed))
+        let own = identity.certificate
+        rightsDirectory = Mutex(RightsDirectory(own: own.node, site: own.ticket.site))
+        certificateCache = CertificateDirectory.Cache(own: own)
+    }
+
+    // MARK: Status
+
+    /// This server's site.
+    package var site: String { identity.certificate.ticket.site }
+    /// The site of this server's applications. Partitions share that of the centre.
+    package var appSite: String { identity.certificate.ticket.appSite }
+    /// This node in its current writer generation.
+    package var author: Author {
+        Author(node: identity.certificate.node, life: process.read { $0.life })
+    }
+    /// Milliseconds since 1970, by the corrected clock.
+    package var milliseconds: UInt64 { process.milliseconds }
+    /// A store that owns its database files is always available.
+    package var availability: Availability { leased?.availability ?? .available }
+    /// Why every write would be refused now, if so.
+    package var writeRefusal: StoreError? { queue.writeRefusal }
+    /// Why every job is refused while the disk is stalled or read-only.
+    package var suspension: StoreError? { queue.suspension }
+    /// How many transactions there were since the start.
+    package var writtenCount: Int { statistics.transactions.load(ordering: .relaxed) }
+    /// How often corrupt rows were found.
+    package var damageMet: Int { statistics.damageMet.load(ordering: .relaxed) }
+    /// For each log with a gap, the sequence numbers that its author has to send again.
+    package var historyGaps: [LogName: ClosedRange<UInt64>] {
+        process.read { $0.historyGaps.ranges }
+    }
+
+    // MARK: Parts
+
+    /// The threads on which tasks read.
+    package var readers: Readers { records.readers }
+    /// Nil if the files belong to a database server.
+    package var pages: (any PageMaintenance)? { records as? any PageMaintenance }
+    package var deposits: Deposits { Deposits(notes, seal) }
+    package var accessScopes: AccessScopes { AccessScopes(store: self) }
+    package var certificates: CertificateDirectory { CertificateDirectory(store: self) }
+    package var policies: PolicyCatalog { PolicyCatalog(store: self) }
+    package var fleet: FleetChanges { FleetChanges(store: self) }
+    package var permanent: PermanentRecords { PermanentRecords(store: self) }
+    package var peers: PeerNotes { PeerNotes(notes: notes) { self.milliseconds } }
+    package var deliveries: DeliveryNotes { DeliveryNotes(notes: notes) }
+    package var rights: RightsRegistry { RightsRegistry(store: self) }
+    package var logs: LogReader { LogReader(source: self, mesh: identity.root.meshID) }
+    package var streams: CommitStreams { CommitStreams(store: self) }
+    package var bookmarks: FeedBookmarks { FeedBookmarks(store: self) }
+    package var repairs: RepairGate { RepairGate(store: self) }
+    package var scrubber: Scrubber { Scrubber(store: self) }
+
+    // MARK: Following commits
+
+    /// Identifies the sequence in which feed positions count. See `resume(_:of:)`.
+    package var epoch: [UInt8] { process.read { $0.epoch } }
+
+    /// The last position of the change feed.
+    package var lastPosition: FeedPosition { feedEnd.withLock { $0.position } }
+
+    var observers: StoreObservers {
+        get { listeners.withLock { $0 } }
+        set { listeners.withLock { $0 = newValue } }
+    }
+
+    package func lastChange(in namespace: String) -> FeedPosition {
+        feedEnd.withLock { $0.lastChange(in: namespace) }
+    }
+
+    func advance(to position: FeedPosition, touching touched: TouchedKeys) -> FeedNews {
+        feedEnd.withLock { $0.advance(to: position, touching: touched) }
+    }
+
+    /// Reloads everything after another holder of the lease has committed.
+    func reload(after notice: CommitNotifier.Notice) {
+        caches.invalidateAll()
+        // After a failure, the next notice reads them all again.
+        let all = attempt("read the revocations", allRevocations) ?? []
+        process.setEpoch(notice.epoch)
+        let new = revoked.insert(all)
+        if !new.isEmpty { observers.revoked(new) }
+        if let changes = fleet.refresh(after: .unknown) { observers.fleetChanged(changes) }
+        rights.refresh(after: .unknown)
+        observers.changed(advance(to: notice.feed, touching: .unknown))
+    }
+
+    /// Makes reads go to the database, so that none is answered without it.
+    package func dropCaches() { caches.invalidateAll() }
+
+    /// Queues the removal of corrupt rows, which are then fetched from peers again.
+    package func quarantine(_ damage: Set<Damage>) {
+        if damage.isEmpty { return }
+        statistics.noteDamage()
+        queue.submit(.damaged(damage))
+    }
+}

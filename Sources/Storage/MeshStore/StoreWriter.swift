@@ -1,0 +1,217 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Dispatch
+package import MeshCore
+package import MeshReplication
+package import MeshRules
+internal import MeshTrust
+internal import Synchronization
+
+/// The write side of a store. It runs one transaction at a time, with group commit.
+///
+/// Jobs that wait together share one transaction, one signature for each scope and one sync to
+/// disk. Their completion handlers run on the writer's thread once the transaction is durable.
+/// After a disk error nothing more is acknowledged: the waiting jobs fail, `StoreObservers.failed`
+/// is called, and only a new process may write again, after recovery.
+package final class StoreWriter: Sendable {
+    package let reader: StoreReader
+    let revocationPlans: Revocations.Plans = Revocations.Plans()
+    private let queue: WriterQueue
+    private let lease: WriterLease
+    private let lineageLives: Int
+
+    init(reader: StoreReader, queue: WriterQueue, lease: WriterLease, lineageLives: Int) {
+        self.reader = reader
+        self.queue = queue
+        self.lease = lease
+        self.lineageLives = lineageLives
+        queue.onFirstJob { [weak self] in self?.performNext() }
+    }
+
+    package var revocations: Revocations { Revocations(writer: self) }
+    package var purges: PurgeJobs { PurgeJobs(writer: self) }
+    package var retries: RetryState { RetryState(writer: self) }
+
+    // MARK: Jobs
+
+    /// Returns when the writes are durable on this server.
+    package func write(_ request: WriteRequest) async throws(StoreError) -> [Receipt] {
+        let result = await withCheckedContinuation { continuation in
+            write(request) { continuation.resume(returning: $0) }
+        }
+        return try result.get()
+    }
+
+    package func write(
+        _ request: WriteRequest, done: @escaping @Sendable (Result<[Receipt], StoreError>) -> Void
+    ) {
+        reader.repairs.write(request, to: queue, done: done)
+    }
+
+    /// Verifies and stores what a peer sent.
+    package func ingest(_ messages: [CommitsMessage]) async throws(StoreError) -> [IngestOutcome] {
+        let result = await withCheckedContinuation { continuation in
+            submit(
+                .ingest(messages.map { ReceivedCommits($0) }) { continuation.resume(returning: $0) }
+            )
+        }
+        return try result.get()
+    }
+
+    package func ingest(
+        _ messages: [ReceivedCommits],
+        done: @escaping @Sendable (Result<[IngestOutcome], StoreError>) -> Void
+    ) {
+        submit(.ingest(messages, done))
+    }
+
+    /// Gives a neighbour some of this server's rights to a counter, if any are left.
+    package func transfer(_ wish: RightsWish, done: @escaping @Sendable () -> Void) {
+        submit(.transfer(wish, done))
+    }
+
+    /// Rewrites the live records that have lost their proofs, with this server as their author.
+    ///
+    /// - Parameter sites: those with an unreachable server, which may still hold the proofs.
+    package func rewriteUnproven(exceptOf sites: Set<String> = []) {
+        submit(.rewriteUnproven(exceptOf: sites))
+    }
+
+    /// Gives the servers of the counters' sites their shares of what this server holds.
+    package func rebalanceRights(
+        _ counters: [KeyName], done: @escaping @Sendable (Result<Void, StoreError>) -> Void
+    ) {
+        submit(.rebalanceRights(counters, done))
+    }
+
+    /// Ends the release of a server that has returned. The engine repeats this until it succeeds.
+    package func restoreRights(of node: NodeID) {
+        let operation: String = "end a release of counter rights"
+        reader.attempt(operation) {
+            write(try reader.rights.request(restoring: [node])) {
+                self.reader.report($0, of: operation)
+            }
+        }
+    }
+
+    func submit(_ job: StoreJob) { queue.submit(job) }
+
+    // MARK: Control
+
+    /// The disk error that stopped the writer, if any.
+    package var failure: StoreError? { queue.failure }
+
+    /// Fails every job with `error` from now on, including the waiting ones; nil ends that.
+    ///
+    /// The jobs of the current transaction are failed too, although it may yet commit.
+    package func suspend(with error: StoreError?) { queue.suspend(with: error) }
+
+    /// Starts or stops refusing local writes. Jobs that are already queued still run.
+    package func refuseWrites(_ isLeaving: Bool) {
+        queue.setLeaving(isLeaving)
+        // A revocation that lost its record meanwhile could not be written again.
+        if !isLeaving { reader.attempt("republish revocations", revocations.republishMissing) }
+    }
+
+    /// Sets the offset that is subtracted from this host's clock to get the peers' agreed time.
+    package func correctClock(by milliseconds: Int64) {
+        reader.process.setClockCorrection(milliseconds)
+    }
+
+    /// Waits until every job so far is answered and the observers have been notified.
+    package func settle() {
+        let done = DispatchSemaphore(value: 0)
+        if queue.notifyWhenIdle({ done.signal() }) { done.wait() }
+    }
+
+    // MARK: Transactions
+
+    private func performNext() {
+        switch queue.next() {
+        case .perform(let jobs): perform(jobs)
+        case .fail(let jobs):
+            for job in jobs { job.fail(.closed) }
+            performNext()
+        case .idle(let callbacks): for callback in callbacks { callback() }
+        }
+    }
+
+    private func perform(_ jobs: [StoreJob]) {
+        reader.rights.withholdIfRestored()
+        var input = reader.process.beginTransaction(
+            after: reader.lastPosition, rights: reader.rights)
+        input.missing = reader.accessScopes.missing
+        input.isNewOrRestored = reader.accessScopes.isNewOrRestored
+        var context = RuleContext(
+            root: reader.identity.root, key: reader.identity.nodeKey,
+            certificates: reader.certificates.own,
+            lineageLives: lineageLives, fleet: reader.fleet.state, seal: reader.seal)
+        reader.purging.constrain(&context)
+        let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
+        reader.caches.counts.beginTransaction()
+        reader.records.perform(transaction, under: lease) { result in
+            self.reader.caches.counts.endTransaction(result)
+            let unanswered: [StoreJob] = self.queue.takeRunning()
+            switch result {
+            case .success(let committed): self.conclude(unanswered, committed)
+            case .failure(let error):
+                let observers = self.stopUnlessTransient(error)
+                for job in unanswered { job.fail(error) }
+                observers?.failed(error)
+            }
+            self.performNext()
+        }
+    }
+
+    private func conclude(_ jobs: [StoreJob], _ committed: Committed) {
+        let conclusion = committed.conclusion
+        let observers = reader.observers
+        reader.statistics.note(conclusion.counts)
+        reader.statistics.isDiskFull.store(
+            reader.statistics.isOutOfSpace.load(ordering: .relaxed), ordering: .relaxed)
+        reader.process.adopt(conclusion)
+        reader.revoked.insert(conclusion.revoked)
+        // A reader that sees the new position must not find an older record in a cache.
+        reader.caches.invalidate(conclusion.touched, policies: conclusion.touchesPolicies)
+        let news = reader.advance(to: committed.feed, touching: conclusion.touched)
+        // This precedes the answers, so that a later process notices a lost acknowledged write.
+        if committed.hasChanged { reader.process.leaveMark(at: reader.lastPosition) }
+        // This comes first, because `permanent` schedules a check that uses `fleet.storedCount`.
+        let fleetChanges: FleetState? = reader.fleet.refresh(after: conclusion.touched)
+        reader.rights.refresh(after: conclusion.touched)
+        let noted = Result { try reader.permanent.note(conclusion) }
+        let purged = Result { try reader.purging.note(conclusion, in: reader.records) }
+        var answers = conclusion.answers[...]
+        observers.answering {
+            // A caller may wait for replicas as soon as it is answered, so the commits go first.
+            if !conclusion.committed.isEmpty { observers.committed(conclusion.committed) }
+            for job in jobs { job.answer(&answers) }
+        }
+        if !conclusion.revoked.isEmpty { observers.revoked(conclusion.revoked) }
+        if let fleetChanges { observers.fleetChanged(fleetChanges) }
+        if conclusion.counts.damaged > 0 { observers.damaged() }
+        if conclusion.hasLostRevocations {
+            reader.attempt("republish revocations", revocations.republishMissing)
+        }
+        if committed.hasChanged { observers.changed(news) }
+        reader.quarantine(committed.damage)
+        if conclusion.wantsTrim { submit(.trim) }
+        // The jobs are answered, so only the observers learn of these errors.
+        do {
+            try noted.flatMap { _ in purged }.get()
+            try reader.records.catchUp()
+        } catch {
+            let error = StoreError(error)
+            stopUnlessTransient(error)?.failed(error)
+        }
+    }
+
+    /// - Returns: the observers to notify; nil if the failure is transient.
+    private func stopUnlessTransient(_ failure: StoreError) -> StoreObservers? {
+        if failure == .diskFull { reader.statistics.isDiskFull.store(true, ordering: .relaxed) }
+        if failure.isTransient { return nil }
+        queue.close(after: failure)
+        return reader.observers
+    }
+
+}
