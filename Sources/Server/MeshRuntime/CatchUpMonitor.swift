@@ -15,7 +15,11 @@ package protocol CatchUpMarker: Sendable {
     func remove() throws
 }
 
-/// Follows a new, restored or rebuilt database until it has caught up with the server's peers.
+/// Tracks a new, restored or rebuilt database until it has caught up with the server's peers.
+///
+/// Until then, an absent record may only be missing, and the server may already have spent the
+/// rights to bounded counters that it seems to hold. A marker file and a `CopyNote` persist these
+/// two states across restarts.
 final class CatchUpMonitor: Sendable {
     /// The marker's content if the database began empty. A restore leaves the marker empty.
     private static let beganEmpty: [UInt8] = Array("new\n".utf8)
@@ -48,7 +52,7 @@ final class CatchUpMonitor: Sendable {
     }
 
     private func start() throws {
-        // A server with a failing disk must still start. What it has read so far decides then.
+        // The server must start even if a read below fails, so each step sets a provisional state.
         scopes.start(isNewOrRestored: true, isEmpty: false)
         isMarked.store(true, ordering: .relaxed)
         let mark: [UInt8]? = try marker.read()
@@ -60,7 +64,7 @@ final class CatchUpMonitor: Sendable {
         scopes.start(isNewOrRestored: isBehind, isEmpty: isEmpty || mark == Self.beganEmpty)
     }
 
-    /// An unreadable note counts as absent, so that a failing file alone stops no till.
+    /// An unreadable note counts as absent, so that a failing file alone does not stop sales.
     private func withholdRights() throws {
         var stored: [UInt8]?
         defer { if note.mayLackSales(stored: stored) { store.rights.apply(.unconfirmed) } }
@@ -82,7 +86,7 @@ final class CatchUpMonitor: Sendable {
             isFinished.store(savedNote.withLock { $0 } == note.current, ordering: .relaxed)
             return nil
         }
-        // Rights can wait for an absent server for days, so few ticks look at them.
+        // Counter rights may wait days for an absent server, so only every 25th tick checks them.
         let isDue: Bool = ticks.wrappingAdd(1, ordering: .relaxed).oldValue.isMultiple(of: 25)
         guard isDue || scopes.isNewOrRestored || !scopes.unconfirmed.isEmpty || hasUnsavedState,
             !isPassPending.exchange(true, ordering: .relaxed)

@@ -32,7 +32,7 @@ package struct EngineDriver {
         (self.requests, self.writes) = (requests, writes)
     }
 
-    /// Handles one input. Consecutive messages for one link leave in one write.
+    /// Handles one input. Consecutive messages for one link are sent in one write.
     package mutating func step(_ input: Input, on host: some NodeHost) {
         let effects: [Effect] = engine.step(input, at: scheduler.now)
         var rest: ArraySlice<Effect> = effects[...]

@@ -5,7 +5,8 @@ package import MeshReplication
 internal import MeshRules
 package import MeshStore
 
-/// Carries out the erasures that this server has not confirmed, and publishes its receipts.
+/// Performs the pending erasures, which are an operator's signed orders to destroy some keys'
+/// records, and publishes receipts that confirm them.
 ///
 /// When `begin` returns true, the host calls `nextStep` and performs each step until there is none.
 /// If a call or a step throws, the next `begin` starts over.
@@ -14,7 +15,7 @@ package struct ErasureJob: Sendable {
 
     /// What the job needs from its host.
     package enum Step: Sendable {
-        /// Connected consumers of the feed get this long to hear of the erased keys.
+        /// Wait this long, so that connected change-feed consumers receive the erased keys.
         case awaitConsumers(Duration)
         /// The query index has to read the feed before the feed forgets those keys.
         case updateIndex
@@ -96,7 +97,7 @@ package struct ErasureJob: Sendable {
             running = (goal, .confirm(batch))
             return .scrubFiles(batch)
         case .confirm(let batch):
-            // The mark is in the database itself, so a backup that has the bytes lacks the mark.
+            // This is stored in the database, so a backup with the erased bytes is unconfirmed too.
             for (scope, erasures) in batch { try eraser.confirm(erasures, of: scope) }
             running = (goal, .publishReceipts)
             return .announce(batch.map(\.scope))

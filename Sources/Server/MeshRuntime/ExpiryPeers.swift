@@ -8,7 +8,8 @@ package import MeshStore
 internal import MeshTrust
 
 extension ExpiryDuty {
-    /// Derives a server's duty from what its engine knows about the other servers.
+    /// Decides when this server may delete expired keys, from which other servers are alive and how
+    /// recently it was in sync with them.
     package init(
         of store: StoreReader, members: [NodeID: Member], exchanges: [NodeID: Exchange],
         uptime: Duration,

@@ -9,7 +9,8 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Turns this server's findings into incident records.
+/// Publishes the problems that this server detects, such as a cloned server, a forked log or an
+/// oversold counter, as replicated incident records for the operator.
 final class IncidentPublisher: Sendable {
     private struct State {
         var clones: CloneWatch = CloneWatch()
@@ -82,7 +83,8 @@ final class IncidentPublisher: Sendable {
         }
     }
 
-    /// Only a seller's own site is sure to hold the additions that justified its sales.
+    /// Reports the servers that took a counter below its floor. Only those of this site are
+    /// checked, because only a server's own site surely has the additions that covered its sales.
     private func checkFloor(of counter: KeyName) throws {
         let live: [HeldVersion] = try store.read { try $0.versions(of: counter).map(\.held) }
         for dot in FloorBreach.oversellers(among: live)
@@ -98,7 +100,8 @@ final class IncidentPublisher: Sendable {
         let home: String = try log.ticket(of: found.server)?.site ?? store.site
         var report: Incident = found
         report.reporters = [store.author.node]
-        // The proof of a fork travels to its site, but only this site may know what it discarded.
+        // A fork's proof reaches the author's site, which reports it. Discarded records may be
+        // known only here, so they are reported at this site if necessary.
         guard log.holds(home) || found.kind == .discarded,
             let request = try log.request(
                 changing: found, at: log.holds(home) ? home : store.site, report.updating)

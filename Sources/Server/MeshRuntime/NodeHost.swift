@@ -42,7 +42,6 @@ package protocol NodeHost {
     /// Sends encoded messages in one write. A link that has closed drops them.
     func send(_ messages: [[UInt8]], on link: LinkID)
 
-    /// Closes a link.
     func close(_ link: LinkID, reason: CloseReason)
 
     /// Dials a peer, and later posts `linkUp`, `dialAvoided` or `dialFailed`.

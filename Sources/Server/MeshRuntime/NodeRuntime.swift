@@ -8,20 +8,22 @@ package import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Joins a store and an engine into a node. The server and the simulator both run this.
+/// Connects a store and an engine to form a node. The server and the simulator both run this.
+///
+/// The engine is a state machine without I/O. The runtime performs its effects on the store or the
+/// `NodeHost`, and posts the results back as inputs. One thread steps the engine and never waits
+/// for the disk; blocking work goes through the `RuntimeScheduler`.
 ///
 /// A host calls `start`, opens its ports, and calls `makeDriver`. It then calls `tick` several
-/// times a second and passes each posted input to the driver. At the end it calls
-/// `prepareToStop` unless it has failed or restarts at once, and then `EngineDriver.stop` and
-/// `stop`.
+/// times a second and passes each posted input to the driver. At the end it calls `prepareToStop`
+/// unless it has failed or restarts at once, and then `EngineDriver.stop` and `stop`.
 package final class NodeRuntime: Sendable {
     /// What the engine needs from the host's settings.
     package struct Settings: Sendable {
         package var port: UInt16
         package var gatewayPriority: UInt8 = 0
-        /// The seeds of the server's ticket.
+        /// The seed addresses from the server's enrolment ticket.
         package var seeds: [Address] = []
-        /// The seeds of the host's configuration.
         package var configuredSeeds: [Address] = []
         package var tuning: EngineTuning = EngineTuning()
 

@@ -4,9 +4,11 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// What a client may be told about a write that this server's store has refused.
+/// Decides how to respond to a write that this server's store has refused.
 ///
-/// `Documentation/Applications/Selling.md` states the guarantee.
+/// A client may have sent the same request to another server, which could still apply it. The
+/// refusal of a retry therefore needs a fence, a server's durable promise never to apply the
+/// request. `Documentation/Applications/Selling.md` states the guarantee.
 enum RefusalDecision {
     case respond(StoreError)
     /// The refusal is final once every server of the site has stored this fence.

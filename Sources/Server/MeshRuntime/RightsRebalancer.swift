@@ -7,10 +7,11 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Spreads the counter rights that could not be spread when they were added: before a server was
-/// enrolled, while it was down, or by an earlier release.
+/// Evens out the rights to decrement bounded counters among the servers of a site.
 ///
-/// It scans a site's counters in the background, one page at a time, after a server has appeared.
+/// Rights are normally spread when stock is added. That misses a server that was down or not yet
+/// enrolled, and earlier releases did not spread them. So after a server has appeared, this scans
+/// its site's counters in the background, one page at a time.
 final class RightsRebalancer: Sendable {
     private struct Scan {
         let scope: Scope
@@ -46,7 +47,7 @@ final class RightsRebalancer: Sendable {
                 let alive = Set(servers.filter { $0.state == .alive }.map(\.node))
                 let seen: Set<NodeID> = state.seen[site] ?? [own.node]
                 if !alive.isSubset(of: seen) { state.due[site] = due }
-                // The centre spreads additions over an offline site too, so it ignores a return.
+                // The centre gives rights to offline servers too, so it rescans only for new ones.
                 state.seen[site] = site == own.ticket.site ? alive : seen.union(alive)
             case .partitions where own.ticket.isCentral:
                 // This server may have inherited the rights of another central server.

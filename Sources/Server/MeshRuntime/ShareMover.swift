@@ -7,7 +7,8 @@ internal import MeshRules
 internal import MeshStore
 internal import Synchronization
 
-/// Stores the moves that `RightsHandover` decides, and holds the shutdown that waits for them.
+/// Records the handover of a share, which is all of one server's rights to decrement bounded
+/// counters. `RightsHandover` decides the moves. A graceful shutdown waits for them.
 final class ShareMover: Sendable {
     /// A server with more counters is assumed to have rights, since looking would delay its stop.
     private static let examinedMax: Int = 500
@@ -56,7 +57,7 @@ final class ShareMover: Sendable {
         step(move) { [self] in
             if move.next.isAccepted { return try write(move) }
             store.rights.apply(.surrendered(move.previous))
-            // A sale that still used the share has committed once this empty job has.
+            // This empty job is a barrier: any write that still used the share commits before it.
             writer.rebalanceRights([]) { [self] result in
                 step(move) { [self] in
                     try result.get()

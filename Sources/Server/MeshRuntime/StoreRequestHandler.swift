@@ -10,7 +10,7 @@ internal import Synchronization
 
 /// Performs the engine's store requests. It blocks on the disk.
 ///
-/// A failure is reported to the store's observers. The engine gets a response that claims nothing,
+/// A failure is reported to the store's observers. The engine gets an empty or negative response,
 /// and a later anti-entropy round or link repeats the request.
 package struct StoreRequestHandler {
     private let writer: StoreWriter

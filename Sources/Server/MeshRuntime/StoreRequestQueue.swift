@@ -9,12 +9,12 @@ internal import Synchronization
 
 /// Orders the engine's work for the store, so that the disk never holds up the links.
 ///
-/// The work of one link stays in order, so a comparison sees the commits that arrived before it.
+/// The work of one link stays in order, so anti-entropy sees the commits that arrived before it.
 /// Links take turns, so a neighbour's commits do not wait behind another's flood. Commits that wait
 /// together share a transaction, and are verified while the previous one is being written.
 ///
-/// Each link's credit window bounds the queue. Links come and go while a stalled disk blocks it,
-/// so fixed limits apply then.
+/// Each link's credit window bounds the queue. Links come and go while a stalled disk blocks it, so
+/// fixed limits apply then.
 final class StoreRequestQueue: Sendable {
     private struct Ingest {
         let link: LinkID

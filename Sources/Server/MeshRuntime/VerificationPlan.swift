@@ -3,8 +3,8 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Predicts which commits of a message the rules will ask for, so that they can be verified off the
-/// writer's thread and duplicates are not verified at all.
+/// Predicts which commits of a message the store will need, so that their signatures can be
+/// verified off the writer's thread and duplicates are not verified at all.
 ///
 /// A wrong prediction costs only time: the writer verifies whatever it lacks.
 struct VerificationPlan {
@@ -15,7 +15,7 @@ struct VerificationPlan {
     mutating func start(of message: CommitsMessage) -> UInt64 {
         guard message.isRun else { return 0 }
         let frontier: UInt64 = frontiers[message.log] ?? message.after
-        // Beyond a gap the rules keep only the last header.
+        // Of a message that follows a gap, the store keeps only the last header.
         guard message.after <= frontier else { return message.through - 1 }
         frontiers[message.log] = max(frontier, message.through)
         return frontier

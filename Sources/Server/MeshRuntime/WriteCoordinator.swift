@@ -8,13 +8,15 @@ package import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Holds the writes that wait for other servers: for counter rights, fences or acknowledgements.
+/// Coordinates the writes that wait for other servers.
 ///
-/// Every reply is called exactly once, on any thread, even if the node stops.
+/// A write may wait for rights to decrement a bounded counter, for replicas' acknowledgements, or
+/// for fences, the promises of the site's servers never to apply a refused request. Every reply is
+/// called exactly once, on any thread, even if the node stops.
 package final class WriteCoordinator: Sendable {
     package typealias Reply = @Sendable (Result<[Receipt], StoreError>) -> Void
 
-    /// The engine starts its timeout slightly later than the timer that makes it look.
+    /// The engine's timeout starts just after the timer, which would otherwise fire too early.
     private static let timerMargin: Duration = .milliseconds(5)
     /// A fence needs a disk write at each neighbour, however little of the client's wait is left.
     private static let fenceTimeoutMin: Duration = .milliseconds(500)
@@ -40,7 +42,8 @@ package final class WriteCoordinator: Sendable {
         }
     }
 
-    /// Waits until enough servers hold a durable write of this one, or until the wait is over.
+    /// Waits until enough servers have made one of this server's writes durable, or until `wait`
+    /// has passed.
     ///
     /// - Parameter dot: the last dot of the write.
     package func acknowledge(

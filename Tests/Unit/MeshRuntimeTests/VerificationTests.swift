@@ -13,7 +13,7 @@ import Testing
 @testable import MeshEngine
 @testable import MeshRuntime
 
-@Suite("Verification ahead of the writer") struct VerificationTests {
+@Suite("Verifying signatures before the transaction") struct VerificationTests {
     private typealias Result = (ticket: IngestTicket, outcome: IngestOutcome)
 
     private let orders = Scope(namespace: "orders", audience: .site("s1"))
@@ -72,7 +72,7 @@ import Testing
         #expect(try store.reader.liveCount(in: orders) == 0)
     }
 
-    @Test func `leaves to the writer what it has mistaken for a duplicate`() throws {
+    @Test func `leaves a commit that it mistook for a duplicate for the writer to verify`() throws {
         let forged: [Commit] = try chain(of: 1, forging: 1)
         let results: [Result] = ingest([forged, forged, try chain(of: 1)])
         #expect(results.map { $0.ticket.received.verifiedCount } == [1, 0, 0])

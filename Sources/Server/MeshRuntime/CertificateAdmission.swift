@@ -5,7 +5,8 @@ package import MeshStore
 package import MeshTrust
 
 extension Input {
-    /// Stores a certificate that an operator has approved, and returns what tells the engine of it.
+    /// Stores a certificate that an operator has approved, and returns the input that announces it
+    /// to the engine.
     package static func admitting(_ certificate: Certificate, to store: StoreReader) throws -> Input
     {
         try store.certificates.add(certificate)
