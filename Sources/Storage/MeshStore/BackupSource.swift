@@ -12,7 +12,6 @@ package struct SnapshotFile: Sendable {
     /// The most that one read asks for.
     package static let chunkByteCount = 1 << 18
 
-    /// A file that is read on demand.
     package init(name: String, size: Int, read: @escaping @Sendable (Range<Int>) throws -> [UInt8])
     {
         self.name = name
@@ -20,7 +19,6 @@ package struct SnapshotFile: Sendable {
         self.read = read
     }
 
-    /// A small file that is held in memory.
     package init(name: String, bytes: [UInt8]) {
         self.init(name: name, size: bytes.count) { Array(bytes[$0]) }
     }

@@ -8,13 +8,12 @@ internal import Synchronization
 /// A process without the lease, such as a standby, still reads. On each notice it invalidates its
 /// caches and wakes the consumers of its feed.
 package final class CommitNotifier: Sendable {
-    /// One commit: small enough for a database's own notifications.
+    /// Describes one commit. It is small enough for a database server's notification payload.
     package struct Notice: Equatable, Sendable {
-        /// The number of the lease under which it was made.
+        /// The number of the writer's lease.
         package let lease: UInt64
-        /// The end of the feed after it.
+        /// The end of the change feed after the commit.
         package let feed: FeedPosition
-        /// The epoch of the feed after it.
         package let epoch: [UInt8]
     }
 
@@ -23,7 +22,7 @@ package final class CommitNotifier: Sendable {
 
     package init() {}
 
-    /// Calls `hear` for each later commit, once that commit is readable.
+    /// Calls `listener` for each later commit, once that commit is readable.
     package func listen(_ hear: @escaping @Sendable (Notice) -> Void) {
         listeners.withLock { $0.append(hear) }
     }

@@ -8,7 +8,6 @@ package final class DiskCalls: Sendable {
     private let writes = Atomic<Int>(0)
     private let completed = Atomic<Int>(0)
 
-    /// Starts at zero.
     package init() {}
 
     /// Whether a read has yet to return.
@@ -18,14 +17,12 @@ package final class DiskCalls: Sendable {
     /// How many writes and syncs have returned.
     package var completedWrites: Int { completed.load(ordering: .relaxed) }
 
-    /// Makes one read call.
     package func reading<T>(_ call: () -> T) -> T {
         reads.add(1, ordering: .relaxed)
         defer { reads.subtract(1, ordering: .relaxed) }
         return call()
     }
 
-    /// Makes one write or sync call.
     package func writing<T>(_ call: () -> T) -> T {
         writes.add(1, ordering: .relaxed)
         defer {

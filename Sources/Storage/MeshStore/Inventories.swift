@@ -7,11 +7,11 @@ package import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// The lists of some logs: one never changes, since its name is its hash.
+/// Caches the lists of commit hashes that make up an `Inventory`. A list is named by its hash, so
+/// an entry never becomes stale.
 package final class InventoryCache: Sendable {
     private let known = Mutex(BoundedCache<[[UInt8]], [[UInt8]]>(capacity: 64))
 
-    /// Nothing was read yet.
     package init() {}
 
     func find(_ names: [[UInt8]], _ read: () throws -> [[UInt8]]) rethrows -> [[UInt8]]? {
@@ -23,12 +23,11 @@ package final class InventoryCache: Sendable {
     }
 }
 
-/// Which commits stand of the logs of revoked nodes.
+/// Reads inventories, which list the commits that remain valid in the logs of revoked nodes.
 extension RecordSnapshot {
-    /// Commits that are read at a time.
     private var pageSize: Int { 512 }
 
-    /// Answers what the rules ask of it.
+    /// Loads the inventories that a transaction has requested, and the commits that they omit.
     package func addInventories(_ needs: Needs, _ facts: inout Facts) throws {
         for log in needs.inventories where facts.revoked.contains(log.author.node) {
             facts.inventories[log] = try inventory(of: log, facts.revoked)
@@ -39,7 +38,7 @@ extension RecordSnapshot {
         }
     }
 
-    /// What a log's lists say; nil where no revocation has all of its own here.
+    /// Returns nil unless all lists of at least one revocation are stored here.
     private func inventory(of log: LogName, _ revoked: RevokedLogs) throws -> Inventory? {
         let scope = Inventory.scope(of: log.scope)
         let lists = try revoked.lists(of: log.author, in: log.scope).compactMap { names in

@@ -7,8 +7,8 @@ internal import Synchronization
 
 /// The in-memory state that each transaction passes to the next, and the corrected clock.
 final class ProcessState: Sendable {
-    /// How many earlier writer generations of this process are remembered. A generation ends when
-    /// another machine writes in it.
+    /// How many earlier writer generations of this process are remembered. A generation is a period
+    /// in which the node appends to the same logs. It ends if a clone writes to them.
     private static let livesMax: Int = 64
 
     struct Values {
@@ -73,8 +73,8 @@ final class ProcessState: Sendable {
 
     func beginTransaction(after feedEnd: FeedPosition, rights: RightsRegistry) -> RuleInput {
         let now = milliseconds
-        // These bits also name series and transfers. Two copies of a virtual machine must not share
-        // them, so none are drawn in advance.
+        // IDs of receipt series and rights transfers also derive from these bits. Two copies of a
+        // virtual machine must not share them, so none are drawn in advance.
         let bits = random(16)
         // A machine that is restored twice may draw the same bits twice.
         let spare = Life(drawn: UInt64(littleEndianBytes: bits) ^ now)
@@ -132,7 +132,7 @@ final class ProcessState: Sendable {
         }
     }
 
-    /// Clears the mark if the process was paused or restored. See `Pulse`.
+    /// Clears the start mark if a clock jump or the hypervisor suggests a pause or a restore.
     func beat(at wall: UInt64) {
         values.withLock { if $0.pulse.beat(at: wall) || $0.isRestored { machine?.write(.none) } }
     }

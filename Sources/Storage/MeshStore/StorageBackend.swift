@@ -24,7 +24,6 @@ package struct StorageRequest: Sendable {
     /// Why the directory cannot be written. A backend with files there opens them read-only.
     package var writeRefusal: StoreError?
 
-    /// Collects the arguments.
     package init(
         directory: DataDirectory, identity: DataDirectory.Identity, lock: DataDirectory.Lock,
         seal: StorageSeal?, machine: (any MachineMemory)?,
@@ -49,12 +48,10 @@ package enum StorageEvent {
 
 /// A reason to rebuild the database.
 package struct Corruption: Codable, Sendable {
-    /// What was detected.
     package let cause: String
     /// Whether the remaining data may look complete although writes are missing.
     package var hidesLoss: Bool
 
-    /// Describes a finding.
     package init(cause: String, hidesLoss: Bool = false) {
         self.cause = cause
         self.hidesLoss = hidesLoss
@@ -96,7 +93,6 @@ package protocol StorageMaintenance: Sendable {
 }
 
 extension NodeStorage {
-    /// A backend makes no backups unless it says so.
     package var backups: (any BackupSource)? { nil }
 
     /// Only notes in a file of their own are ever replaced.
@@ -134,12 +130,10 @@ extension RecoveryStatus {
     /// Whether records of one scope are missing that peers may still supply.
     package func awaitsRefill(of scope: Scope) -> Bool { missing.mayAffect(scope) }
 
-    /// A database that is never rebuilt lacks nothing.
+    /// These defaults are for a database that is never rebuilt, and so loses nothing.
     package var missing: MissingRecords { MissingRecords() }
 
-    /// A database that is never rebuilt has no loss to count.
     package func noteUnreplicated(_ log: LogName, after sequence: UInt64) {}
 
-    /// A database that is never rebuilt has no loss to count.
     package func noteAgreement(on isEqual: (Scope) throws -> Bool) {}
 }

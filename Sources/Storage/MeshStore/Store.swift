@@ -9,7 +9,12 @@ package import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// Opens the records of one node, connects their reader and writer, and closes them.
+/// A node's replica of the records. It opens the database, and connects a reader and a writer.
+///
+/// Records are stored in signed logs, one for each author and scope. `StoreWriter` batches local
+/// writes and peers' commits into transactions, `MeshRules` decides their changes, and a
+/// `RecordStore` makes them durable. A write is acknowledged only once it is durable and the caches
+/// are invalidated. `StoreReader` reads snapshots, which never wait for the writer.
 ///
 /// Only the code that assembles a node or an offline tool holds a `Store`. A service is given the
 /// reader, or the writer if it writes records.
@@ -25,9 +30,9 @@ package final class Store: Sendable {
     /// - Parameters:
     ///   - random: returns the given number of random bytes.
     ///   - wallMilliseconds: the wall clock, for timestamps.
-    ///   - machine: where a process leaves its mark for the next one; nil if nowhere.
+    ///   - machine: passes this process's progress to the next one, to detect lost writes.
     ///   - memory: see `StartDecision`.
-    ///   - seal: the encryption at rest; nil for none.
+    ///   - cipher: the encryption at rest; nil for none.
     ///   - suspension: the error for every job, if the records were opened read-only.
     package init(
         records: any RecordStore, notes: any NoteStore, identity: DataDirectory.Identity,
@@ -91,7 +96,7 @@ package final class Store: Sendable {
     /// Makes the store begin a writer generation whenever the hypervisor reports a restore.
     package func attach(_ clock: VMClock) { reader.process.attach(clock) }
 
-    /// Call this several times a second, so that the store can detect a pause. See `Pulse`.
+    /// Call this several times a second, so that the store can detect a pause or a restore.
     ///
     /// - Parameter wall: milliseconds since 1970 by the host's clock.
     package func beat(at wall: UInt64) {

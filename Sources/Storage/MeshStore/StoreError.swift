@@ -5,11 +5,11 @@ internal import MeshIdentity
 package import MeshReplication
 package import MeshRules
 
-/// Why the store could not do what was asked. Nothing was changed unless the case says so.
+/// Why a store operation failed. Nothing was changed unless the case says so.
 package enum StoreError: Error, Hashable {
     /// The database failed; no further write may be acknowledged on this handle.
     case database(code: Int32, message: String)
-    /// The disk is full; the transaction was rolled back, reads go on.
+    /// The transaction was rolled back. Reads still work.
     case diskFull
     /// The database server cannot be used for now, and why. A write's outcome may be unknown.
     case unavailable(String)
@@ -29,33 +29,32 @@ package enum StoreError: Error, Hashable {
     case unknownNamespace(String)
     /// The policy does not let this node write there.
     case notGranted(Scope)
-    /// This node was revoked: nobody would take what it writes.
     case revoked
-    /// The state of the key is not the one that the writer asked for.
+    /// The key's version does not match the write's condition.
     case preconditionFailed(current: String?)
-    /// A write-once key is taken.
+    /// A write-once key already exists.
     case exists(RecordKey)
     /// The idempotency key was used for another request.
     case idempotencyMismatch
-    /// The namespace's merge kind does not take such a write.
+    /// The namespace's merge kind does not support such a write.
     case wrongMerge(String)
-    /// What was written to a key of fields is no JSON object with names for fields.
+    /// A write to a `fields` namespace is not a JSON object with valid field names.
     case notFields(String)
-    /// An increment without a name.
+    /// An increment lacks an idempotency key.
     case unnamed(RecordKey)
-    /// An increment of nothing, or of more than a counter holds.
+    /// An increment is zero or out of range.
     case amount(String)
-    /// A counter has no room for an increment.
+    /// A counter has no capacity for an increment.
     case counterFull(String)
-    /// A counter with a floor has less left than an increment takes, or others may take it.
+    /// A decrement exceeds what a bounded counter has left, or this server's rights to it.
     case floor(FloorShortage)
     /// This server has promised never to apply the request.
     case fenced(RequestFence.Reason)
     /// This attempt changed nothing, but another may take effect.
     case outcomeUnknown(UnknownOutcome)
-    /// A write of the wrong size, and which limit it breaks.
+    /// A write violates the described size limit.
     case limit(String)
-    /// The values are not as the namespace's schema has them.
+    /// The values violate the namespace's schema.
     case objection(String)
     /// The write with this index in a client's batch was refused.
     indirect case inBatch(Int, StoreError)
@@ -63,9 +62,8 @@ package enum StoreError: Error, Hashable {
     case repairing(Scope)
     /// Too many jobs wait for the writer.
     case busy
-    /// This server leaves the mesh: what it took now might be handed to nobody.
+    /// This server is leaving the mesh, so a new write might never be replicated.
     case leaving
-    /// The store was closed.
     case closed
 }
 
@@ -90,7 +88,6 @@ extension StoreError {
         if case .unavailable = self { true } else { self == .diskFull }
     }
 
-    /// A write that the rules refuse.
     init(_ refusal: WriteRefusal) {
         switch refusal {
         case .unknownNamespace(let name): self = .unknownNamespace(name)
@@ -116,7 +113,6 @@ extension StoreError {
 }
 
 extension StoreError: CustomStringConvertible {
-    /// What happened, for a person.
     package var description: String {
         switch self {
         case .database(let code, let message): "database error \(code): \(message)"

@@ -30,7 +30,7 @@ enum StoreJob {
         }
     }
 
-    /// What the rules are asked.
+    /// The jobs to pass to `RecordTransaction`, which returns one result for each.
     var rules: [RecordJob] {
         switch self {
         case .write(let request, _): [.write(request)]
@@ -47,18 +47,18 @@ enum StoreJob {
         }
     }
 
-    /// Tells whoever waits what the rules have answered.
+    /// Removes this job's results from the front of the slice, and calls its completion handler.
     func answer(_ answers: inout ArraySlice<JobAnswer>) {
         switch self {
         case .write(_, let done):
             guard case .written(let result)? = answers.popFirst() else {
-                preconditionFailure("a write was answered as one")
+                preconditionFailure("a write job must have a write result")
             }
             done(result.mapError { StoreError($0) })
         case .ingest(let messages, let done):
             let outcomes = messages.map { _ in
                 guard case .ingested(let outcome)? = answers.popFirst() else {
-                    preconditionFailure("a message was answered as one")
+                    preconditionFailure("an ingest job must have an ingest result")
                 }
                 return outcome
             }

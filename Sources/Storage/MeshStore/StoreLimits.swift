@@ -2,54 +2,51 @@
 
 internal import MeshReplication
 
-/// Limits of the store; each has a counter or an error where it bites. Those of the rules are
-/// `RuleLimits`.
+/// The store's upper limits. Exceeding one is counted or causes an error. See also `RuleLimits`.
 package enum StoreLimits {
-    /// Most jobs that share one transaction.
     static let jobsPerTransaction = 512
-    /// Most jobs that wait for the writer; more are refused.
+    /// Jobs that wait for the writer. Further jobs are refused.
     static let jobsWaiting = 8192
-    /// Certificates, names and families of logs kept in memory.
+    /// Entries in each in-memory cache of certificates, names or log metadata.
     package static let cached = 20_000
     /// Entries for the requests of this server's clients, and as many for its neighbours'. A write
     /// takes at most two.
     package static let idempotencyKeys = 250_000
-    /// Sequences that one read for a peer looks up at most.
+    /// Sequence numbers that one read for a peer looks up.
     static let dotsPerRead = 4096
-    /// Headers that prove places of other logs, along with one read for a peer: as many as one
-    /// record may name.
+    /// Headers that one read for a peer adds to prove the length of other logs. One record may
+    /// refer to this many logs.
     static let evidencePerRead = Context.entriesMax
-    /// Commits that one read for a peer looks at, at most.
+    /// Commits that one read for a peer examines.
     static let commitsPerRead = 256
-    /// Commits that lost their place, which one read for their author looks at.
+    /// Losing fork commits that one read for their author examines.
     static let losersPerRead = 16
-    /// Records after which a step of the scrub ends, whatever commits it has read.
+    /// Records after which a scrub step ends, regardless of the number of commits.
     package static let recordsPerScrub = 256
-    /// Logs of one scope of which a follower can carry the places to another server.
+    /// Logs per scope that a change-feed checkpoint can cover.
     static let logsFollowed = 4096
-    /// Logs that a checkpoint names where all are too many.
+    /// Logs that a checkpoint lists individually if it cannot list all.
     static let logsNamed = 96
-    /// Records of one log that are new to a follower from another server; one that lacks more lists
-    /// anew.
+    /// Unread records per log after a consumer's failover. Beyond this it must list them again.
     static let changesResumed = 10_000
     /// Keys that a list loads at a time, and so the most that it loads beyond its end.
     static let keysPerRead = 32
-    /// Keys that one look for conflicts passes.
+    /// Keys that one scan for conflicts examines.
     static let keysPerLook = 20_000
-    /// Keys with several records that it looks at closely: of fields and counters that is usual.
+    /// Keys with several versions that such a scan loads. Fields and counters often have several.
     static let statesPerLook = 500
-    /// Bytes of values after which a page of changes with the states of its keys ends.
+    /// Bytes of values in a page of changes.
     package static let pageBytes = 1 << 20
     /// Changed leaves above which the digests are brought up to date in the background.
     package static let dirtyLeaves = 512
-    /// Starts after which whoever has followed the feed since begins anew.
+    /// Feed epochs that are remembered, one per start. Older cursors cannot resume.
     package static let epochs = 1024
-    /// Certificates that wait for room on the disk.
+    /// Certificates that are held in memory while the disk is full.
     static let certificatesUnkept = 256
     /// The names of notes of one kind that a backend may cache.
     package static let notesCached = 100_000
-    /// Most notes that are read of one name's beginning.
+    /// Notes that are read for one name prefix.
     package static let notesOfOne = 64
-    /// Servers of which it is kept what would stand, until they are revoked.
+    /// Servers whose planned revocations are held in memory until they are signed.
     static let plansKept = 64
 }

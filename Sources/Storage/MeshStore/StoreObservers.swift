@@ -6,17 +6,17 @@ package import MeshTrust
 
 /// The callbacks through which a store reports its events.
 package struct StoreObservers: Sendable {
-    /// Commits of this node, durable, ready for peers.
+    /// This node's new commits are durable, and can be sent to peers.
     package var committed: @Sendable ([CommitsMessage]) -> Void = { _ in }
-    /// Runs the step that calls `committed` and answers the jobs of one transaction.
+    /// Wraps the step that calls `committed` and completes the jobs of one transaction.
     package var answering: @Sendable (() -> Void) -> Void = { $0() }
-    /// Something changed.
+    /// A transaction has changed the store.
     package var changed: @Sendable (FeedNews) -> Void = { _ in }
-    /// Nodes were revoked; of their logs only what stands is left.
+    /// Nodes were revoked, and their invalid records have been removed.
     package var revoked: @Sendable ([Revocation]) -> Void = { _ in }
     /// Groups or seeds were changed. The argument merges only the new changes.
     package var fleetChanged: @Sendable (FleetState) -> Void = { _ in }
-    /// Records have rotted, and are missing: others may have them.
+    /// Corrupt records were removed, and should be fetched from peers.
     package var damaged: @Sendable () -> Void = {}
     /// The servers whose counter rights are released or handed over have changed.
     package var rightsReleased: @Sendable (RightsDirectory.Update) -> Void = { _ in }
@@ -58,7 +58,7 @@ extension StoreReader {
         attempt(operation) { try result.get() }
     }
 
-    /// Reports the failure of a write that is just as good if its key exists already.
+    /// Like `report`, but treats an existing key as success.
     func reportUnlessExists(_ result: Result<[Receipt], StoreError>, of operation: String) {
         if case .failure(.exists) = result { return }
         report(result, of: operation)

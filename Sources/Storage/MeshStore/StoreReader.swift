@@ -15,7 +15,7 @@ package final class StoreReader: Sendable {
     package let identity: DataDirectory.Identity
     /// Encrypts this server's records at rest; nil if they are not encrypted.
     package let seal: StorageSeal?
-    /// The number by which neighbours know this process.
+    /// Distinguishes this process from the node's earlier ones in the membership protocol.
     package let incarnation: Incarnation
     package let notes: any NoteStore
     package let revoked: RevokedSet
@@ -67,9 +67,8 @@ package final class StoreReader: Sendable {
 
     // MARK: Status
 
-    /// This server's site.
     package var site: String { identity.certificate.ticket.site }
-    /// The site of this server's applications. Partitions share that of the centre.
+    /// The site of this server's applications. The centre's shards all use the centre's.
     package var appSite: String { identity.certificate.ticket.appSite }
     /// This node in its current writer generation.
     package var author: Author {

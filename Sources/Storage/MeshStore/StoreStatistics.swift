@@ -10,15 +10,15 @@ package final class StoreStatistics: Sendable {
     package let isDiskFull = Atomic<Bool>(false)
     /// Whether the last probe found no space. A write into the preallocated log may still succeed.
     package let isOutOfSpace = Atomic<Bool>(false)
-    /// How often something rotten was met.
+    /// How often corrupt rows were found.
     package let damageMet = Atomic<Int>(0)
     private let lastDamage = Mutex<ContinuousClock.Instant?>(nil)
     private let totals = Mutex(RuleCounts())
 
-    /// What the rules have counted since the start.
+    /// The totals of all transactions since the start.
     package var counts: RuleCounts { totals.withLock { $0 } }
 
-    /// How long ago something rotten was met last; nil if not since the start.
+    /// The time since corruption was last found; nil if there was none since the start.
     package var sinceDamage: Duration? {
         lastDamage.withLock { $0.map { ContinuousClock.now - $0 } }
     }

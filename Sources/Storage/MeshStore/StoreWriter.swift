@@ -84,7 +84,7 @@ package final class StoreWriter: Sendable {
         submit(.rebalanceRights(counters, done))
     }
 
-    /// Ends the release of a server that has returned. The engine repeats this until it succeeds.
+    /// Gives a server that has returned its counter rights back. The engine retries on failure.
     package func restoreRights(of node: NodeID) {
         let operation: String = "end a release of counter rights"
         reader.attempt(operation) {

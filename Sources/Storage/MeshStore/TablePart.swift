@@ -17,7 +17,6 @@ package struct TablePart: Sendable {
     /// Each row has one cell per column, in PostgreSQL's binary format; nil is NULL.
     package var rows: [[[UInt8]?]] = []
 
-    /// Creates a part without rows.
     package init(table: String, columns: [String]) { (self.table, self.columns) = (table, columns) }
 
     private init(decoding bytes: [UInt8]) throws {

@@ -7,7 +7,6 @@ internal import Synchronization
 
 /// The stored certificates and revocations, as one transaction sees them.
 package protocol TrustRows {
-    /// The certificates of one node.
     func certificateRows(of node: NodeID) throws -> [[UInt8]]
 
     /// All certificates; the node is nil if its column is corrupt.
@@ -20,10 +19,10 @@ package protocol TrustRows {
     func setCertificateRow(of node: NodeID, hash: Digest, to bytes: [UInt8]?) throws
 }
 
-/// Certificates and revocations that were verified once, kept in memory beside the database.
+/// Caches the stored certificates and revocations, so that each is verified only once.
 ///
-/// A box that was enrolled again has several certificates, and they add up: what it wrote under an
-/// earlier one stands.
+/// A server that was enrolled again has several certificates. All of them count, so what it wrote
+/// under an earlier one remains valid.
 package final class TrustDirectory: Sendable {
     private struct Known {
         var certificates: BoundedCache<NodeID, [Certificate]> =
@@ -37,23 +36,20 @@ package final class TrustDirectory: Sendable {
         var verified: BoundedCache<Digest, Certificate> = BoundedCache(capacity: verifiedMax)
     }
 
-    /// Every survey reads all certificates, so a smaller cache than the fleet would never hit.
+    /// Each health report reads all certificates, so a cache smaller than the fleet would not hit.
     private static let verifiedMax: Int = 262_144
 
-    /// The mesh's root document.
     package let root: RootDocument
-    /// The inventories of revoked nodes that were read.
     package let inventories = InventoryCache()
     private let own: Certificate
     private let known = Mutex(Known())
 
-    /// Begins with this node's own certificate.
     package init(root: RootDocument, own: Certificate) {
         self.root = root
         self.own = own
     }
 
-    /// The certificates of a node, the newest first; one that has rotted is not there.
+    /// A node's intact certificates, the newest first.
     package func certificates(of node: NodeID, _ db: some TrustRows) throws -> [Certificate] {
         if let list = known.withLock({ $0.certificates[node] }) { return list }
         let list = try storedCertificates(of: node, db)
@@ -68,8 +64,8 @@ package final class TrustDirectory: Sendable {
         return Certificate.newestFirst(node == own.node ? stored + [own] : stored)
     }
 
-    /// A certificate from a row, nil if it has rotted. Its three signatures are checked once: what
-    /// has the same hash is the same certificate.
+    /// Decodes and verifies a certificate; nil if it is corrupt. The result is cached by hash,
+    /// which saves three signature checks.
     package func verified(_ bytes: [UInt8]) -> Certificate? {
         let hash: Digest = Blake2b.hash(bytes)
         if let certificate = known.withLock({ $0.verified[hash] }) { return certificate }
@@ -93,7 +89,7 @@ package final class TrustDirectory: Sendable {
         known.withLock { $0.certificates[node] = nil }
     }
 
-    /// What stands of the logs of revoked nodes.
+    /// Which parts of the revoked nodes' logs remain valid.
     package func revokedLogs(_ db: some TrustRows) throws -> RevokedLogs {
         if let logs = known.withLock({ $0.revokedLogs }) { return logs }
         let logs: RevokedLogs = try storedRevokedLogs(db)
@@ -115,15 +111,15 @@ package final class TrustDirectory: Sendable {
         return logs
     }
 
-    /// The nodes whose every certificate is by a key that was retired: they are no members, and
-    /// nothing that they wrote stands.
+    /// The nodes whose certificates are all signed by retired keys. They are not members, and all
+    /// their records are invalid.
     package func retired(_ db: some TrustRows) throws -> [NodeID] {
-        // Without the list nobody can tell who stands.
+        // Without the root document's allowlist, it is unknown which signatures remain valid.
         if root.versions.count == 1 || !root.isWhole { return [] }
         var isRetired: [NodeID: Bool] = [:]
         for (node, bytes) in try db.certificateRows() {
             guard let node else { continue }
-            // A row that has rotted says nothing of its node: the whole chain is verified.
+            // Verify the whole chain, so that a corrupt row cannot retire its node.
             let isOne =
                 Certificate.isRetired(bytes, root: root)
                 && (try? Certificate(decoding: bytes, root: root, mayLack: .goodKey)) != nil
@@ -132,8 +128,7 @@ package final class TrustDirectory: Sendable {
         return isRetired.filter(\.value).map(\.key)
     }
 
-    /// The certificates by keys that were retired, whose nodes are no members: for an operator who
-    /// lets one stand after all.
+    /// The certificates signed by retired keys, which an operator may still add to the allowlist.
     package func retiredCertificates(_ db: some TrustRows) throws -> [Certificate] {
         if root.versions.count == 1 || !root.isWhole { return [] }
         return try db.certificateRows().map(\.bytes)
@@ -158,7 +153,7 @@ package final class TrustDirectory: Sendable {
         }
     }
 
-    /// Every revocation that was ever taken here and counts.
+    /// Every stored revocation that is still valid.
     package func revocations(_ db: some TrustRows) throws -> [Revocation] {
         try held(db).filter(\.stands)
     }

@@ -21,7 +21,7 @@ private struct RevocationRows: TrustRows {
     func setCertificateRow(of node: NodeID, hash: Digest, to bytes: [UInt8]?) {}
 }
 
-@Suite struct `The cost of a group change or a revocation` {
+@Suite struct `Group changes and revocations` {
     private let mesh: TestMesh
 
     init() throws { mesh = try TestMesh() }
@@ -79,14 +79,14 @@ private struct RevocationRows: TrustRows {
         return zip(totals.dropFirst(), totals).map { $0 - $1 }
     }
 
-    @Test func `does not depend on the number of earlier group changes`() async throws {
+    @Test func `need the same number of reads however many changes came before`() async throws {
         let (few, many) = (
             try await keyReads(afterChanges: 3), try await keyReads(afterChanges: 30)
         )
         #expect(few == many && few[0] > 0)
     }
 
-    @Test func `is one merge in the engine`() async throws {
+    @Test func `report only the new changes to observers`() async throws {
         let store = try mesh.store(mesh.identity("a"))
         defer { store.close() }
         let sizes = Mutex<[Int]>([])
@@ -99,7 +99,7 @@ private struct RevocationRows: TrustRows {
         #expect(sizes.withLock { $0 } == [5, 1])
     }
 
-    @Test func `is bounded in the cache of verified revocations`() {
+    @Test func `do not grow the revocation cache beyond its byte limit`() {
         let revocation = Revocation(
             of: TestMesh.bytes(1, 1), created: 1, reason: "", cuts: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
@@ -110,7 +110,7 @@ private struct RevocationRows: TrustRows {
         #expect(isCached == [true, true, true, false])
     }
 
-    @Test func `includes no read of earlier revocations`() async throws {
+    @Test func `do not read earlier revocations again`() async throws {
         let identity = mesh.identity("a")
         let store = try mesh.store(identity)
         defer { store.close() }
@@ -122,7 +122,7 @@ private struct RevocationRows: TrustRows {
         #expect(try revoked(at: store) == [1, 2])
     }
 
-    @Test func `is not saved by trusting what an outdated reader has cached`() throws {
+    @Test func `are reloaded by the writer if a stale reader filled the cache`() throws {
         let trust = TrustDirectory(root: mesh.root, own: mesh.identity("a").certificate)
         let node: NodeID = mesh.identity("b").certificate.node
         let revocation = Revocation(
@@ -135,7 +135,7 @@ private struct RevocationRows: TrustRows {
         #expect(try trust.revokedLogs(current).contains(node))
     }
 
-    @Test func `is not saved by trusting a row that has become corrupt`() async throws {
+    @Test func `are not served from the cache once their row is corrupt`() async throws {
         let identity = mesh.identity("a")
         let store = try mesh.store(identity)
         defer { store.close() }

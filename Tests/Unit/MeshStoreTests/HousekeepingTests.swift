@@ -79,7 +79,7 @@ import Testing
         try server.mesh.rot(
             server.identity, "INSERT INTO author VALUES\(authors); INSERT INTO \(row)")
         try server.storage.maintain(isIdle: false)
-        // Only the unused number is free again. The highest one always stays.
+        // Only the unreferenced ID 101 was deleted. The highest ID is always retained.
         let free = (100...102).filter { id in
             let insertion = "INSERT INTO author VALUES(\(id), x'01', \(id), 0)"
             return (try? server.mesh.rot(server.identity, insertion)) != nil

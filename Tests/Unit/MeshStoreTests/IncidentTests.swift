@@ -42,7 +42,7 @@ import Testing
         #expect(Incident.merged([stored, reopened])?.acknowledgedAt == nil)
     }
 
-    @Test func `stays bounded and still reopens`() throws {
+    @Test func `reopens even after its record count has reached its limit`() throws {
         var stored = try found(stride(from: 1, to: 2200, by: 2))
         stored.acknowledgedAt = 2
         let reopened = try #require(try found([9000], at: 3).updating(stored))
@@ -61,7 +61,7 @@ import Testing
     }
 
     @Test(arguments: [(1, true), (200, false)])
-    func `of a clone needs frequent rivalry`(seconds: Int, isClone: Bool) {
+    func `reports a clone only if sightings are frequent`(seconds: Int, isClone: Bool) {
         var watch = CloneWatch()
         let verdicts: [Bool] = (1...10).map { turn in
             let now = Instant(nanoseconds: 0).advanced(by: .seconds(turn * seconds))

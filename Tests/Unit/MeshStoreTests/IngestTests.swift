@@ -15,7 +15,7 @@ private let orders = Scope("orders@site/s1")!
 private let prices = Scope("prices@site/s1")!
 private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, "prices": .prices]
 
-@Suite struct `What a peer sends` {
+@Suite struct `Ingesting a peer's commits` {
     /// A site's store, and a writer of the same site whose certificate it knows.
     private func scene() async throws -> (TestMesh, Store, PeerWriter) {
         let mesh = try TestMesh()
@@ -32,7 +32,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             try await store.writer.ingest([try CommitsMessage(decoding: message.encoded)]).first)
     }
 
-    @Test func `is stored when its author may write it, and a second time changes nothing`()
+    @Test func `stores an authorised commit, and ignores its duplicate`()
         async throws
     {
         let (_, store, writer) = try await scene()
@@ -43,20 +43,20 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try store.root(of: orders) == root)
     }
 
-    @Test func `is refused with another's signature`() async throws {
+    @Test func `refuses a signature by another key`() async throws {
         let (_, store, writer) = try await scene()
         let message = writer.message(orders, [try writer.record("a")], key: TestMesh.key(99, 9))
         #expect(try await judge(store, message).refusal == .badSignature)
         #expect(try store.reader.liveCount(in: orders) == 0)
     }
 
-    @Test func `is refused when signed for another mesh`() async throws {
+    @Test func `refuses a commit that was signed for another mesh`() async throws {
         let (_, store, writer) = try await scene()
         let message = writer.message(orders, [try writer.record("a")], mesh: TestMesh.bytes(8, 8))
         #expect(try await judge(store, message).refusal == .badSignature)
     }
 
-    @Test func `is refused or malformed when any byte is changed`() async throws {
+    @Test func `stores nothing if any byte is changed`() async throws {
         let (_, store, writer) = try await scene()
         let bytes = writer.message(orders, [try writer.record("a"), try writer.record("b")]).encoded
         for index in bytes.indices {
@@ -70,7 +70,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         }
     }
 
-    @Test func `is refused outside the author's grant`() async throws {
+    @Test func `refuses a commit outside the author's grant`() async throws {
         let (mesh, store, _) = try await scene()
         let stranger = PeerWriter(mesh.identity("stranger", site: "s10"))
         try store.reader.certificates.add(stranger.identity.certificate)
@@ -78,7 +78,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try await judge(store, message).refusal == .notGranted)
     }
 
-    @Test func `waits for the certificate and the policy it needs`() async throws {
+    @Test func `requires the author's certificate and the namespace's policy`() async throws {
         let (mesh, store, writer) = try await scene()
         let unknown = PeerWriter(mesh.identity("unknown"))
         #expect(
@@ -89,7 +89,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(early.waits == .policy(.builtIn, namespace: "nowhere"))
     }
 
-    @Test func `of a scope that is not held here is refused`() async throws {
+    @Test func `refuses a scope that this server does not replicate`() async throws {
         let (_, store, writer) = try await scene()
         let elsewhere = Scope("orders@site/s2")!
         #expect(
@@ -97,7 +97,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
                 == .wrongAudience)
     }
 
-    @Test func `after a gap is not kept, since no digest would tell of it`() async throws {
+    @Test func `does not store a commit that follows a gap in its log`() async throws {
         let (_, store, writer) = try await scene()
         let first = writer.message(orders, [try writer.record("a")])
         let third = writer.message(orders, [try writer.record("c")], first: 3)
@@ -115,7 +115,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     @Test
-    func `that contradicts what its author wrote before is evidence, and both orders end alike`()
+    func `detects a fork, and picks the same winner in either order`()
         async throws
     {
         var roots: Set<Digest> = []
@@ -136,10 +136,10 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     @Test(arguments: [["x", "y"], ["p", "q"]])
-    func `that contradicts it over other bounds ends alike on every node`(names: [String])
+    func `converges on a fork whose commits differ in length`(names: [String])
         async throws
     {
-        // Two histories after the same beginning: one commit of 2, and one of 5 in its place.
+        // After a common first commit, one branch has 2 records and the other has 5.
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)
         let (one, two) = (
@@ -159,7 +159,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try one.root(of: prices) == two.root(of: prices))
         #expect([3, 6].contains(try one.reader.liveCount(in: prices)))
         #expect(try one.reader.logs.forkedAuthors() == [writer.author])
-        // Whoever comes new gets it from either.
+        // A new server reaches the same state.
         let third = try mesh.store(mesh.identity("third"))
         #expect(try await third.reconcile(with: centre) != nil)
         try third.reader.certificates.add(writer.identity.certificate)
@@ -167,7 +167,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try third.root(of: prices) == one.root(of: prices))
     }
 
-    @Test func `whose places others had seen keeps nobody from what those wrote`() async throws {
+    @Test func `replicates a record that depends on the losing branch of a fork`() async throws {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)
         let (writer, reader) = (
@@ -182,7 +182,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             return store
         }
         let one = try await server("one")
-        // The shorter history stands: of many its identity is the lower.
+        // Pick a short commit with a lower hash, so that it wins the fork.
         let long = writer.message(prices, try (1...5).map { try writer.record("l\($0)") })
         let all = try (0..<64).map { writer.message(prices, [try writer.record("s\($0)")]) }
         let name = { (message: CommitsMessage) in message.commits[0].header.id(in: mesh.root.meshID)
@@ -202,7 +202,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `in one transaction with its own contradiction leaves nothing unproven`()
+    func `keeps records provable if both branches of a fork share a transaction`()
         async throws
     {
         for seed in 0..<4 {
@@ -214,7 +214,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             let fill = CommitsMessage(
                 scope: prices, author: writer.author, after: 0, through: 0, commits: rival.commits)
             _ = try await store.writer.ingest([first, next, fill])
-            // What is there can be shown to a peer, which takes it.
+            // A peer can verify and accept everything that remains.
             let other = try mesh.store(mesh.identity("other\(seed)"))
             try other.reader.certificates.add(writer.identity.certificate)
             #expect(try await other.reconcile(with: store) != nil)
@@ -222,7 +222,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         }
     }
 
-    @Test func `that does not chain to the commit before is noted`() async throws {
+    @Test func `reports a broken hash chain as a fork`() async throws {
         let (_, store, writer) = try await scene()
         _ = try await judge(store, writer.message(prices, [try writer.record("a")]))
         let next = writer.message(
@@ -230,12 +230,12 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try await judge(store, next).isFork)
     }
 
-    @Test func `that does not chain to what is here fills a place, and both live`() async throws {
+    @Test func `keeps both values if a backfilled commit breaks the hash chain`() async throws {
         let (_, store, writer) = try await scene()
         let mesh = store.reader.identity.root.meshID
         let start = writer.commit(prices, [try writer.record("x")])
         let after = start.header.id(in: mesh)
-        // Of one history the second commit is not sent, since all of it was superseded.
+        // The second commit of this branch is not sent, as if it were fully superseded.
         let gone = writer.commit(prices, [try writer.record("y")], first: 2, previous: after)
         let third = writer.commit(
             prices, [try writer.record("a", "two")], first: 3, previous: gone.header.id(in: mesh))
@@ -248,7 +248,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try Set(store.values(prices, "a")) == ["one", "two"])
     }
 
-    @Test func `with a stamp of the year 2100 is stored, and the next informed write wins`()
+    @Test func `accepts a far-future timestamp, which a later write still supersedes`()
         async throws
     {
         let (_, store, writer) = try await scene()
@@ -259,8 +259,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try store.text(prices, "a") == "now")
     }
 
-    @Test func `of an already superseded version changes nothing when it comes late`() async throws
-    {
+    @Test func `ignores a superseded version that arrives late`() async throws {
         let (_, store, writer) = try await scene()
         let other = try await store.put(prices, "x", "1")
         #expect(other.isNew)
@@ -268,7 +267,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let new = writer.message(
             prices, [try writer.record("a", "new")], first: 2,
             previous: old.commits[0].header.id(in: store.reader.identity.root.meshID))
-        // The log comes first without the older record, which then fills its place.
+        // The log first arrives without the older record, which is then backfilled.
         let first = try #require(old.commits.first)
         let hollow = Commit(
             header: first.header, signature: first.signature,
@@ -286,7 +285,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try store.text(prices, "a") == "new")
     }
 
-    @Test func `deletes a key nobody knew, which stays as context`() async throws {
+    @Test func `stores a tombstone for an unknown key`() async throws {
         let (_, store, writer) = try await scene()
         let gone = Record(
             kind: .delete, stamp: HybridTime(1), key: try RecordKey("ghost"), context: .empty,
@@ -296,7 +295,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try store.reader.liveCount(in: prices) == 1)
     }
 
-    @Test func `cannot push a frontier past what its author signed`() throws {
+    @Test func `refuses a frontier beyond what the author signed`() throws {
         let mesh = try TestMesh()
         let writer = PeerWriter(mesh.identity("w"))
         let honest = writer.message(orders, [try writer.record("a")])
@@ -308,7 +307,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         }
     }
 
-    @Test func `of this node's own lost tail makes it begin a new life`() async throws {
+    @Test func `starts a new writer generation on receiving its own lost commits`() async throws {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)
         let identity = mesh.identity("site")

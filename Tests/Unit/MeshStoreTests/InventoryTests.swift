@@ -20,8 +20,9 @@ extension Store {
     }
 }
 
-/// Whoever stole a server's key can sign for any place of its logs.
-@Suite struct `The key of a revoked server` {
+/// A stolen key can sign commits for any sequence number, even below a revocation's cutoff. A
+/// revocation therefore names inventories, which list the commits that remain valid.
+@Suite struct `A revocation with inventories` {
     private let mesh: TestMesh
     private let centre: Store
 
@@ -36,14 +37,14 @@ extension Store {
         return store
     }
 
-    /// A till's log as it stood, its revocation, and what somebody signs with its key afterwards.
+    /// A stolen server's key, its genuine commits, and its revocation.
     private struct Theft {
         let writer: PeerWriter
         let honest: [Commit]
         let document: Revocation
     }
 
-    /// "tea" was written twice, so that nobody who comes later is sent the first.
+    /// Writes "tea" twice, so that servers which join later never receive the first version.
     private func theft(knownTo witness: Store) async throws -> Theft {
         let identity = mesh.identity("thief")
         try witness.reader.certificates.add(identity.certificate)
@@ -65,7 +66,7 @@ extension Store {
         return Theft(writer: writer, honest: honest, document: document)
     }
 
-    /// Which of two commits in one place stands is else decided by their hashes: eight are drawn.
+    /// Sends eight forgeries, so that one is likely to have the lower hash and win a fork.
     private func forge(
         _ theft: Theft, at place: UInt64, over seen: Dot, to store: Store
     ) async throws {
@@ -79,7 +80,7 @@ extension Store {
     }
 
     @Test(arguments: [1, 2])
-    func `writes in no place, also before the cut`(place: UInt64) async throws {
+    func `refuses forged commits below the cutoff`(place: UInt64) async throws {
         let one = try await store("a")
         let theft = try await theft(knownTo: one)
         try await one.take(theft.document)
@@ -88,7 +89,7 @@ extension Store {
             theft, at: place, over: Dot(author: one.reader.author, sequence: 1), to: one)
         #expect(try one.values(prices, "soup") == ["4"])
         #expect(try one.values(prices, "tea") == ["2"])
-        // A server that comes later takes the same from it, and no more from the thief.
+        // A new server receives the same records, and also refuses the forgeries.
         let late = try await store("b")
         #expect(try await late.reconcile(with: one) != nil)
         try await forge(
@@ -98,7 +99,7 @@ extension Store {
     }
 
     @Test(arguments: [1, 2])
-    func `loses what it wrote there, wherever that had come first`(place: UInt64)
+    func `removes forged commits that arrived before it`(place: UInt64)
         async throws
     {
         let (one, late) = (try await store("a"), try await store("b"))
@@ -117,12 +118,12 @@ extension Store {
         #expect(try late.root(of: prices) == one.root(of: prices))
     }
 
-    @Test func `is revoked in several documents, whatever the order in which they come`()
+    @Test func `can be split into documents that arrive in any order`()
         async throws
     {
         let (one, two) = (try await store("a"), try await store("b"))
         let identity = mesh.identity("thief")
-        // Switched on five times: a log of orders for each.
+        // Each of the five starts begins a new log of orders.
         for day in 1...5 {
             let thief = try mesh.store(identity)
             if day == 1 { #expect(try await thief.reconcile(with: centre) != nil) }
@@ -150,13 +151,12 @@ extension Store {
             #expect(try store.text(orders, "o/6") == nil)
         }
         #expect(try one.root(of: orders) == two.root(of: orders))
-        // The lists of all parts were written.
+        // The inventories of all three documents were written.
         #expect(try two.reader.liveCount(in: Inventory.scope(of: orders)) == 5)
     }
 
-    /// Each start writes in a log of its own, of which nothing lives once the next has written.
-    @Test func `gives back what its server had written before the time of the theft`() async throws
-    {
+    /// Each start begins a new log, and the second log supersedes all of the first.
+    @Test func `restores what the server wrote before the theft`() async throws {
         let one = try await store("a")
         let identity = mesh.identity("thief")
         for (day, price) in [(1, "honest"), (2, "stolen")] as [(UInt64, String)] {
@@ -180,7 +180,7 @@ extension Store {
         #expect(try one.values(prices, "tea") == ["honest"])
     }
 
-    @Test func `fills no disk with lists that no revocation names`() async throws {
+    @Test func `must exist before a peer's inventory is stored`() async throws {
         let (one, thief) = (try await store("a"), try await store("thief"))
         let list: [UInt8] = Array(repeating: 7, count: 60_000)
         let scope = Inventory.scope(of: prices)
@@ -192,7 +192,7 @@ extension Store {
         #expect(try one.reader.liveCount(in: scope) == 0)
     }
 
-    @Test func `is held to its lists, also where several servers are revoked together`()
+    @Test func `stores each inventory when several servers are revoked together`()
         async throws
     {
         let one = try await store("a")
@@ -214,8 +214,8 @@ extension Store {
         #expect(try one.reader.liveCount(in: Inventory.scope(of: prices)) == 2)
     }
 
-    /// A machine that was put back wrote twice: what it is not known to have replaced stays.
-    @Test func `hides no value of a server that had been copied before`() async throws {
+    /// After a fork, the author's later value is not known to supersede its earlier one.
+    @Test func `keeps both values of a log that had already forked`() async throws {
         let one = try await store("a")
         let identity = mesh.identity("copied")
         try one.reader.certificates.add(identity.certificate)
@@ -228,7 +228,7 @@ extension Store {
             prices, [try writer.record("k", "b")], first: 3, previous: id(second))
         _ = try await one.take(writer.run([first, second, third]))
         #expect(try one.values(prices, "k") == ["b"])
-        // Of two in one place the lower identity stands.
+        // The lower hash wins a fork, so find a rival that loses.
         var (rival, draw) = (second, 0)
         while id(rival) <= id(second) {
             rival = writer.commit(

@@ -10,12 +10,12 @@ import MeshTesting
 import Testing
 
 extension RecoveringStore {
-    /// Runs the housekeeping of so many seconds without writes.
+    /// Runs the housekeeping for a number of idle seconds.
     func idle(seconds: Int) throws { for _ in 0..<seconds { try maintain(isIdle: true) } }
 }
 
 @Suite struct LogReuseTests {
-    /// A server whose log has been checkpointed and has room for many commits.
+    /// A server whose write-ahead log has been checkpointed and has space for many commits.
     private func recycled() async throws -> MenuServer {
         let server = try await MenuServer()
         try await server.write(.put, 0..<20, size: 40_000)
@@ -44,7 +44,7 @@ extension RecoveringStore {
         defer { server.store.close() }
         try await server.store.put(server.scope, "order", "paid in cash")
         for _ in 0..<seconds { try server.storage.maintain(isIdle: isIdle) }
-        // The files after a power cut, with every old frame of the order spoilt.
+        // Copy the files as after a power cut, and corrupt every WAL frame that has the order.
         let (source, copy) = (server.mesh.path(server.identity), server.mesh.directory + "/copy")
         try FileManager.default.copyItem(atPath: source, toPath: copy)
         var log = try Data(contentsOf: URL(filePath: source + "-wal"))

@@ -7,14 +7,14 @@ import MeshStore
 import MeshTesting
 import Testing
 
-@Suite struct `The notes beside the records` {
-    @Test func `keep a deposit where rot lets them be read but not written`() throws {
+@Suite struct `Local notes in SQLite` {
+    @Test func `keep their rows if corruption makes the file read-only`() throws {
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
         let file = URL(fileURLWithPath: mesh.directory + "/notes")
         try SQLiteNotes(path: file.path).keep(.deposit, [1], value: [2])
         var bytes = try Data(contentsOf: file)
-        // The version of the format that a writer must know.
+        // Byte 18 of SQLite's header is the file format's write version.
         bytes[18] ^= 8
         try bytes.write(to: file)
         let notes = try SQLiteNotes(path: file.path)
@@ -92,7 +92,7 @@ import Testing
         #expect(try notes.all(.delivered).count == 100_001)
     }
 
-    @Test func `forget the confirmations of some logs only`() throws {
+    @Test func `delete the delivery confirmations of only the given logs`() throws {
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
         let store = try mesh.store(mesh.identity("a"))
@@ -107,7 +107,7 @@ import Testing
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `open whichever byte of their first page has rotted`() throws {
+    func `open with any byte of their first page corrupt`() throws {
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
         let file = URL(fileURLWithPath: mesh.directory + "/notes")

@@ -10,6 +10,7 @@ import MeshTrust
 import Synchronization
 import Testing
 
+/// Policies, erasures and token revocations must stay in force when their author is revoked.
 @Suite struct `Permanent records` {
     private let mesh: TestMesh
     private let tokens = Scope(namespace: AppToken.namespace, audience: .site("s1"))
@@ -57,7 +58,7 @@ import Testing
         return try #require(PermanentRecord(name, body: erasure.encoded))
     }
 
-    @Test func `outlive a crash between the cut and the rewrite, unless the token is gone too`()
+    @Test func `are rewritten after a revocation and a restart, unless the token is gone too`()
         async throws
     {
         let (identity, thief) = (mesh.identity("a"), try mesh.store(mesh.identity("b")))
@@ -83,7 +84,7 @@ import Testing
         #expect(try store.reader.notes.all(.permanent).count == 1)
     }
 
-    @Test func `keep a drop in force at a site, which sends it upstream only after a wait`()
+    @Test func `keep a namespace dropped at a site, which later sends the centre a copy`()
         async throws
     {
         let centre = try await mesh.centre(["orders": .orders])
@@ -153,7 +154,7 @@ import Testing
         #expect(refusals.withLock { $0 } == 3)
     }
 
-    @Test func `keep one endorsed copy, which a restarted site returns to a successor`()
+    @Test func `reach a new central server through the signed copy at a restarted site`()
         async throws
     {
         let centres = try ["c1", "c2", "c3"].map {
@@ -193,7 +194,7 @@ import Testing
         #expect(try successor.text(tokens, pos.revocationKey) == "")
     }
 
-    @Test func `share one limit for each endorser, whatever their sites`() throws {
+    @Test func `are limited per endorsing server, across all sites`() throws {
         let centre = mesh.identity("c", site: "hq", central: true)
         func revocation(_ number: Int) throws -> PermanentRecord {
             let scope = Scope(namespace: AppToken.namespace, audience: .site("s\(number % 7)"))
@@ -216,7 +217,9 @@ import Testing
         #expect(set.hasRoom(for: extra, isCentral: true))
     }
 
-    @Test func `share one read of the certificates until a server is added`() async throws {
+    @Test func `are republished without rereading certificates until a server is added`()
+        async throws
+    {
         let centre = try await mesh.centre([:])
         defer { centre.close() }
         try centre.reader.certificates.add(mesh.identity("a", site: "a").certificate)

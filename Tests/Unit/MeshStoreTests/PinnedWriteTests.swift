@@ -7,9 +7,11 @@ import MeshStore
 import MeshTesting
 import Testing
 
-/// A file's head is pinned to the generation of its chunks, so one acknowledgement covers both.
+/// A file's metadata must be written in the same writer generation, and so the same log, as its
+/// chunks. One acknowledgement then covers both.
 @Suite struct `A write that is pinned to a generation` {
-    @Test func `is stored only by that generation, and replayed by any`() async throws {
+    @Test func `is refused in another generation, unless it is an idempotent replay`() async throws
+    {
         let (mesh, scope) = (try TestMesh(), Scope("prices@site/s1")!)
         let store = try await mesh.centre(["prices": .prices])
         let ended = Author(

@@ -9,7 +9,8 @@ import Testing
 @Suite struct ReadMarkTests {
     private let menu = Scope("menu@all")!
 
-    /// On a frozen file system the writer blocks in the store to a mark, and keeps that mark locked.
+    /// Read marks are slots in SQLite's WAL index. On a frozen file system, the writer blocks while
+    /// it updates one and keeps it locked, so readers need another.
     @Test func `a commit leaves the newest read mark as it is`() async throws {
         let mesh = try TestMesh()
         let store = try await mesh.centre(["menu": .menu])

@@ -8,7 +8,7 @@ import Testing
 
 @testable import MeshSQLite
 
-@Suite struct `Receipts on disk` {
+@Suite struct `Encoded write receipts` {
     private func author(_ number: UInt8) throws -> Author {
         Author(
             node: try #require(NodeID([UInt8](repeating: number, count: 32))), life: Life(7))
@@ -19,7 +19,7 @@ import Testing
         return Receipt(dot: dot, live: [dot], isNew: isNew)
     }
 
-    @Test func `are read as they were written, whatever stands beside what`() throws {
+    @Test func `round-trip in a mixed list`() throws {
         let (one, other) = (try author(1), try author(2))
         let split = Receipt(
             dot: Dot(author: one, sequence: 9),
@@ -35,7 +35,7 @@ import Testing
         }
     }
 
-    @Test func `are read as they were kept before there were runs`() throws {
+    @Test func `decode from the older format without run-length encoding`() throws {
         let author = try author(1)
         let node = [UInt8](repeating: 1, count: 32)
         let place: [UInt8] = node + [7, 0, 0, 0, 0, 0, 0, 0] + [5, 0, 0, 0, 0, 0, 0, 0]
@@ -55,13 +55,13 @@ import Testing
         #expect(decoded.receipts == receipts && decoded.trace == trace)
     }
 
-    @Test func `of a large request take little room`() throws {
+    @Test func `are compact for consecutive sequence numbers`() throws {
         let author = try author(1)
         let all = (1...1000).map { receipt(author, UInt64($0)) }
         #expect(StoredReceipts.encode(all).count < 64)
     }
 
-    @Test func `that have rotted are refused, and promise no more places than a request has`()
+    @Test func `fail to decode or stay bounded in number when corrupt`()
         throws
     {
         let bytes = StoredReceipts.encode([receipt(try author(1), 5), receipt(try author(1), 6)])

@@ -16,8 +16,8 @@ private let orders = Scope("orders@site/s1")!
 private let prices = Scope("prices@site/s1")!
 private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, "prices": .prices]
 
-@Suite struct `Two stores` {
-    @Test func `that were apart agree after tails alone, also where they overwrote each other`()
+@Suite struct `Anti-entropy between stores` {
+    @Test func `converges in two rounds after concurrent overwrites`()
         async throws
     {
         let mesh = try TestMesh()
@@ -33,7 +33,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let rounds = try #require(try await one.reconcile(with: two))
         #expect(rounds.rounds <= 2)
         #expect(try one.root(of: prices) == two.root(of: prices))
-        // Written on both sides without knowledge of each other: both live, and both show the same one.
+        // Concurrent writes remain as siblings, in the same order on both stores.
         let key = try RecordKey("p/30")
         #expect(try one.reader.get(key, in: prices)?.versions.count == 2)
         #expect(
@@ -46,7 +46,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try one.reader.get(key, in: prices)?.versions.count == 1)
     }
 
-    @Test func `in step say so in one round trip of few bytes`() async throws {
+    @Test func `takes one small round trip when they are in sync`() async throws {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)
         let site = try mesh.store(mesh.identity("a"))
@@ -57,7 +57,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(again.bytes <= 64)
     }
 
-    @Test func `do not bring back what was deleted while one was away`() async throws {
+    @Test func `does not resurrect a key that was deleted while one was offline`() async throws {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)
         let site = try mesh.store(mesh.identity("a"))
@@ -73,7 +73,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `fill each other's holes by descent to the leaf`() async throws {
+    func `repairs scattered corrupt records on both sides`() async throws {
         let mesh = try TestMesh()
         var centre = try await mesh.centre(all)
         let identity = mesh.identity("a")
@@ -103,7 +103,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try site.reader.liveCount(in: menu) == 900)
     }
 
-    @Test func `compute one digest however the records came in`() async throws {
+    @Test func `computes the same digest for any order of arrival`() async throws {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)
         for part in 0..<3 {
@@ -115,7 +115,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         _ = try await site.writer.ingest(try centre.everything(of: NamespacePolicy.scope))
         let run = try #require(try centre.everything(of: menu).first)
         #expect(run.commits.count == 3)
-        // The later commits come before the first, each compared at once; then each by itself.
+        // Deliver the commits in reverse and then again, and compute the digest after each.
         for index in [2, 1, 0, 2, 1, 2] {
             let commit = run.commits[index]
             let outcome = try await site.writer.ingest([
@@ -129,14 +129,14 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try site.root(of: menu) == centre.root(of: menu))
     }
 
-    @Test func `settle a lost superseding record by evidence and never by absence`() async throws {
+    @Test func `keeps a value until the record that supersedes it arrives`() async throws {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)
         let site = try mesh.store(mesh.identity("a"))
         try await centre.put(menu, "k", "old")
         #expect(try await site.reconcile(with: centre) != nil)
         try await centre.put(menu, "k", "new")
-        // The site hears the end of the log without the record that superseded its own.
+        // The site receives the log's last header without the superseding record.
         let message = try #require(try centre.everything(of: menu).last)
         let last = try #require(message.commits.last)
         let hollow = Commit(
@@ -153,7 +153,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try centre.text(menu, "k") == "new")
     }
 
-    @Test func `have equal digests after any history and a full rescan`() async throws {
+    @Test func `converges after random writes, deletions and syncs`() async throws {
         for seed in 1...6 {
             let mesh = try TestMesh()
             let centre = try await mesh.centre(all)
@@ -186,7 +186,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
                 }
             }
             #expect(try Set(stores.map { try $0.root(of: prices) }).count == 1)
-            // The stored trees are what a store computes that gets everything anew.
+            // The incrementally updated digests equal those that a new store computes.
             let fresh = try mesh.store(mesh.identity("c"))
             #expect(try await fresh.reconcile(with: centre) != nil)
             #expect(try fresh.root(of: prices) == centre.root(of: prices))

@@ -11,16 +11,16 @@ import Testing
 
 private let prices = Scope("prices@site/s1")!
 
-/// What becomes of records once the root document has retired who enrolled their authors.
-@Suite struct `A store under a further version of the root document` {
+/// A new root document can retire the key that enrolled servers. Only the servers on its allowlist
+/// remain members.
+@Suite struct `A store after a key rotation` {
     private let mesh: TestMesh
     private let centre: DataDirectory.Identity
     private let honest: DataDirectory.Identity
     private let minted: DataDirectory.Identity
     private let witness: DataDirectory.Identity
 
-    /// A server of the mesh, one that a thief of the enrol key made, and a third that holds what
-    /// both wrote.
+    /// Creates an honest server, one enrolled with a stolen key, and a witness with both's records.
     init() async throws {
         mesh = try TestMesh()
         let centre = try await mesh.centre(["prices": .prices])
@@ -42,7 +42,7 @@ private let prices = Scope("prices@site/s1")!
         for store in [one, two, three, centre] { store.close() }
     }
 
-    /// The same node, started by another root document.
+    /// Restarts a node with another root document.
     private func restarted(
         _ identity: DataDirectory.Identity, by root: RootDocument
     ) throws -> Store {
@@ -58,7 +58,7 @@ private let prices = Scope("prices@site/s1")!
         return store
     }
 
-    /// A new enrol key, and a list of whose tickets stand.
+    /// A root document with a new enrolment key, which allowlists the centre and the given servers.
     private func root(listing stay: [DataDirectory.Identity]) throws -> RootDocument {
         try mesh.rotated(
             enrol: [TestMesh.key(90, 1)],
@@ -67,7 +67,7 @@ private let prices = Scope("prices@site/s1")!
             })
     }
 
-    @Test func `takes out what unlisted servers wrote, and brings back what that had superseded`()
+    @Test func `removes the records of unlisted servers, and restores what they superseded`()
         throws
     {
         let root = try root(listing: [honest, witness])
@@ -76,14 +76,14 @@ private let prices = Scope("prices@site/s1")!
         #expect(try store.text(prices, "tea") == nil)
         #expect(store.reader.revoked.contains(minted.certificate.node))
         #expect(!store.reader.revoked.contains(honest.certificate.node))
-        // And again after a restart, from what is on disk.
+        // The result survives a restart.
         store.close()
         let again = try restarted(witness, by: root)
         #expect(try again.text(prices, "soup") == "4")
         #expect(again.reader.revoked.contains(minted.certificate.node))
     }
 
-    @Test func `takes in nothing more that unlisted servers wrote`() async throws {
+    @Test func `refuses further records of unlisted servers`() async throws {
         let root = try root(listing: [honest, witness])
         let store = try restarted(witness, by: root)
         let thief = try mesh.store(minted)
@@ -95,7 +95,7 @@ private let prices = Scope("prices@site/s1")!
         }
     }
 
-    @Test func `takes out nobody as long as its list is not there`() throws {
+    @Test func `removes no server while the allowlist is missing`() throws {
         let whole = try root(listing: [honest, witness])
         let store = try restarted(witness, by: try RootDocument(decoding: whole.encoded))
         #expect(try store.text(prices, "soup") == "0")
@@ -106,10 +106,10 @@ private let prices = Scope("prices@site/s1")!
         #expect(try again.text(prices, "soup") == "4")
     }
 
-    @Test func `takes out nobody whose certificate has rotted`() throws {
+    @Test func `does not remove a server because its certificate is corrupt`() throws {
         let all = [honest, minted, witness]
         let node = honest.certificate.node
-        // One bit of the ticket's serial, which is within what its enrol key has signed.
+        // Corrupt the ticket's serial number, which the enrolment key has signed.
         try mesh.rot(
             witness,
             """
@@ -123,7 +123,7 @@ private let prices = Scope("prices@site/s1")!
         )
     }
 
-    @Test func `brings anew what stands by its own signature and an unlisted server had carried`()
+    @Test func `republishes a valid revocation that an unlisted server had written`()
         async throws
     {
         let third: NodeID = TestMesh.bytes(5, 5)
@@ -147,13 +147,13 @@ private let prices = Scope("prices@site/s1")!
         #expect(fresh.reader.revoked.contains(third))
     }
 
-    @Test func `keeps everything of servers that are listed`() throws {
+    @Test func `keeps all records of allowlisted servers`() throws {
         let store = try restarted(witness, by: try root(listing: [honest, minted, witness]))
         #expect(try store.text(prices, "soup") == "0")
         #expect(try store.text(prices, "tea") == "0")
     }
 
-    @Test func `that lists not itself refuses writes, keeps what it has, and may be listed later`()
+    @Test func `keeps its records but refuses writes until it is allowlisted itself`()
         async throws
     {
         let unlisted = try root(listing: [witness])
@@ -173,7 +173,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(try again.text(prices, "soup") == "4")
     }
 
-    @Test func `by which a revocation counts no more has its server back`() async throws {
+    @Test func `readmits a server that was revoked with a retired key`() async throws {
         let revocation = Revocation(
             of: honest.certificate.node, created: 1, reason: "by a thief of the revoke key",
             cuts: [], key: mesh.revoke, mesh: mesh.root.meshID)
@@ -187,7 +187,7 @@ private let prices = Scope("prices@site/s1")!
         let store = try restarted(witness, by: try mesh.rotated(revoke: [TestMesh.key(90, 1)]))
         #expect(!store.reader.revoked.contains(honest.certificate.node))
         #expect(try store.reader.allRevocations().isEmpty)
-        // What had gone comes from whoever has it.
+        // The server's records replicate again.
         let one = try restarted(honest, by: try mesh.rotated(revoke: [TestMesh.key(90, 1)]))
         try await one.put(prices, "cake", "3")
         #expect(try await store.reconcile(with: one) != nil)

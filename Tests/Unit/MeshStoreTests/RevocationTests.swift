@@ -30,7 +30,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         return store
     }
 
-    /// What stands of a node's logs as `witness` knows them now.
+    /// A revocation that cuts off a node's logs at the ends that `witness` knows now.
     private func revocation(
         of store: Store, asKnownTo witness: Store, reason: String = "stolen"
     ) throws -> Revocation {
@@ -49,7 +49,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         }
     }
 
-    @Test func `is refused without a revoke key's signature, or under another key`() async throws {
+    @Test func `is refused with a wrong signature or under a wrong record key`() async throws {
         let site = try await store("a")
         let node: NodeID = TestMesh.bytes(5, 5)
         let forged = Revocation(
@@ -68,7 +68,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(site.reader.revoked.contains(node))
     }
 
-    @Test func `takes away what came past the cut, and brings back what that had superseded`()
+    @Test func `removes the records past the cutoff, and restores what they superseded`()
         async throws
     {
         let (one, two, thief) = (
@@ -100,12 +100,12 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         for scope in [prices, orders, Revocation.scope] {
             #expect(try one.root(of: scope) == two.root(of: scope))
         }
-        // What the thief sends afterwards is refused, and names why.
+        // The thief's later messages are refused as revoked.
         let outcomes = try await two.writer.ingest(thief.everything(of: orders))
         #expect(outcomes.map(\.refusal) == [.revoked])
     }
 
-    @Test func `makes the thief's own server refuse writes, and keep that over a restart`()
+    @Test func `makes the revoked server refuse writes, even after a restart`()
         async throws
     {
         let identity = mesh.identity("thief")
@@ -122,7 +122,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try thief.text(prices, "tea") == "2")
     }
 
-    @Test func `with another of the same node ends each log at the lesser cut`() async throws {
+    @Test func `uses the lower cutoff if a node is revoked twice`() async throws {
         let (one, thief) = (try await store("a"), try await store("thief"))
         try await thief.put(prices, "tea", "1")
         let early = try revocation(of: thief, asKnownTo: thief)
@@ -138,7 +138,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try one.reader.liveCount(in: orders) == 0)
     }
 
-    @Test func `ends a log before a commit that its cut falls into`() async throws {
+    @Test func `removes a whole commit if the cutoff falls inside it`() async throws {
         let (one, thief) = (try await store("a"), try await store("thief"))
         try await thief.put(prices, "tea", "1")
         let writes = try ["x", "y", "z"].map { Write(.put, try RecordKey($0), body: [1]) }
@@ -161,7 +161,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
                 == [1])
     }
 
-    @Test func `leaves out what was stamped at a time or later where the operator asks for it`()
+    @Test func `can cut off the records from a given timestamp on`()
         async throws
     {
         let identity = mesh.identity("till")
@@ -183,11 +183,11 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try through(times[2] + 1) == [3])
     }
 
-    /// What was written in a run and what each writer was shown, and so what must live at its end.
+    /// A reference model that predicts the live versions from what each write had seen.
     private struct Model {
         private var versions: [Dot: (key: RecordKey, shown: Set<Dot>)] = [:]
 
-        /// What a store shows of the keys that are about to be written there.
+        /// The live versions of the keys that are about to be written.
         func shown(_ writes: [Write], at store: Store) throws -> [Set<Dot>] {
             try writes.map {
                 Set(try store.reader.get($0.key, in: prices)?.versions.map(\.dot) ?? [])
@@ -200,8 +200,9 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             }
         }
 
-        /// The versions of a key that must live, and those that may. Where a life was cut off whole it
-        /// is not known any more what it knew of its node's earlier ones: those may live again.
+        /// The versions of a key that must be live, and those that may be. If a whole writer
+        /// generation is cut off, what it knew of the node's earlier ones is lost, so their
+        /// versions may return.
         func live(
             _ key: RecordKey, end: (Author) -> UInt64?
         ) -> (must: Set<Dot>, may: Set<Dot>) {
@@ -223,9 +224,9 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         }
     }
 
-    /// Two thieves, each over several lives, who are revoked at two places; nobody's order counts.
+    /// Two stolen servers write and restart at random, and are revoked at different stores.
     @Test(.enabled(if: runsSlowTests), .serialized, arguments: 0..<60)
-    func `leads to what would be had its author stopped there, whatever came first`(seed: UInt64)
+    func `converges as if the revoked server had stopped at the cutoff`(seed: UInt64)
         async throws
     {
         var random = SeededGenerator(seed: seed)
@@ -266,7 +267,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             if random.next() % 2 == 0, !isRevoked, !isRefused {
                 #expect(try await other.reconcile(with: thief) != nil)
             }
-            // A thief that has heard of its own end takes no more writes.
+            // A server that has received its own revocation refuses writes.
             if thieves.contains(where: {
                 $0.reader.revoked.contains($0.reader.identity.certificate)
             }) {
@@ -289,7 +290,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try stores.allSatisfy { try $0.root(of: prices) == stores[0].root(of: prices) })
     }
 
-    @Test func `brings back what was overwritten in the very transaction of the revocation`()
+    @Test func `restores a value that was overwritten in the same transaction`()
         async throws
     {
         let (one, thief) = (try await store("a"), try await store("thief"))
@@ -300,7 +301,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let messages = try thief.everything(of: prices).filter {
             $0.author.node == thief.reader.identity.certificate.node
         }
-        // Both wait for the writer together.
+        // Keep the writer busy, so that both jobs share the next transaction.
         let waiting = DispatchSemaphore(value: 0)
         let busy = Task { try await one.put(orders, "busy", "x") }
         one.writer.ingest(messages.map { ReceivedCommits($0) }) { _ in waiting.signal() }
@@ -313,7 +314,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try fresh.text(prices, "soup") == "4")
     }
 
-    @Test func `brings back what a thief took though he fills what is kept with his own writes`()
+    @Test func `restores a value although the thief floods the undo history`()
         async throws
     {
         let identity = mesh.identity("a")
@@ -324,7 +325,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try await thief.reconcile(with: one) != nil)
         let document = try revocation(of: thief, asKnownTo: one)
         try await thief.put(prices, "soup", "0")
-        // More than the 16 MiB that are kept of what a node superseded of its own.
+        // Exceed the 16 MiB that are retained of versions which their own author superseded.
         let picture = String(repeating: "x", count: 60_000)
         for round in 0..<30 {
             let writes = try (0..<10).map {
@@ -333,7 +334,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             _ = try await thief.writer.write(WriteRequest(scope: prices, writes: writes))
             #expect(try await one.reconcile(with: thief) != nil)
         }
-        // The limits are looked at with the first that is kept after a start.
+        // The limits are checked at the first superseded record after a start.
         one.close()
         one = try mesh.store(identity)
         try await thief.put(prices, "k0", "last")
@@ -345,7 +346,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try one.reader.liveCount(in: prices) == 1)
     }
 
-    @Test func `costs nothing that a log's author decides: a jump to the end of all numbers`()
+    @Test func `handles a log that jumps to a huge sequence number`()
         async throws
     {
         let one = try await store("a")
@@ -367,7 +368,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try await fresh.reconcile(with: one) != nil)
     }
 
-    @Test func `stands also where who brought it forks the record away, and goes on to others`()
+    @Test func `stays in force and replicates after its record loses a fork`()
         async throws
     {
         let one = try await store("a")
@@ -386,7 +387,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let victim: NodeID = TestMesh.bytes(4, 4)
         _ = try await one.writer.ingest([try message(victim, "real")])
         #expect(one.reader.revoked.contains(victim))
-        // The carrier's key is stolen: of two commits in one place the lower identity lives.
+        // The carrier's stolen key signs rival commits, of which the lowest hash wins.
         let decoys = try (0..<20).map { try message(TestMesh.bytes(5, UInt8($0)), "decoy") }
         for decoy in decoys { _ = try await one.writer.ingest([decoy.asFill]) }
         one.writer.settle()
@@ -398,7 +399,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
 }
 
 extension CommitsMessage {
-    /// The same commits as places to fill, which a frontier does not hold back.
+    /// The same commits as a backfill, which is examined even behind the log's frontier.
     fileprivate var asFill: CommitsMessage {
         CommitsMessage(scope: scope, author: author, after: 0, through: 0, commits: commits)
     }

@@ -17,7 +17,7 @@ private let prices = Scope("prices@site/s1")!
 private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, "prices": .prices]
 
 @Suite struct `A store` {
-    @Test func `keeps what it acknowledged over a stop and a crash`() async throws {
+    @Test func `keeps acknowledged writes across a stop and a crash`() async throws {
         let mesh = try TestMesh()
         let identity = mesh.identity("centre", central: true)
         for round in 0..<3 {
@@ -29,14 +29,14 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
                         writes: [try mesh.define("menu", .menu)]))
             }
             try await store.put(menu, "soup/\(round)", "hot")
-            // Every second round ends without a word, as a killed process does.
+            // The second round does not close the store, as if the process were killed.
             if round != 1 { store.close() }
         }
         let store = try mesh.store(identity)
         for round in 0..<3 { #expect(try store.text(menu, "soup/\(round)") == "hot") }
     }
 
-    @Test func `begins a new life with each process, however the last one ended`() throws {
+    @Test func `starts a new writer generation after a stop or a crash`() throws {
         let mesh = try TestMesh()
         let identity = mesh.identity("n")
         let first = try mesh.store(identity)
@@ -45,13 +45,13 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(second.reader.author.life != first.reader.author.life)
         #expect(second.reader.epoch != first.reader.epoch)
         #expect(second.reader.incarnation > first.reader.incarnation)
-        // Not closed.
+        // The second store is left open, to simulate a crash.
         let third = try mesh.store(identity)
         #expect(third.reader.author.life != second.reader.author.life)
         #expect(third.reader.incarnation > second.reader.incarnation)
     }
 
-    @Test func `keeps beside its records where nodes were met and how they left`() throws {
+    @Test func `persists its peers' addresses and leave messages`() throws {
         let mesh = try TestMesh()
         let identity = mesh.identity("centre", site: "hq", central: true)
         let store = try mesh.store(identity)
@@ -66,7 +66,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try again.reader.peers.departures().isEmpty)
     }
 
-    @Test func `refuses files from before the first release, and says what to do`() throws {
+    @Test func `refuses a schema from before the first release`() throws {
         let mesh = try TestMesh()
         let identity = mesh.identity("n")
         try mesh.store(identity).close()
@@ -93,7 +93,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(throws: StoreError.otherNode) { try mesh.store(other) }
     }
 
-    @Test func `signs many writes that wait together once`() async throws {
+    @Test func `shares signatures among concurrent writes`() async throws {
         let mesh = try TestMesh()
         let store = try await mesh.centre(all)
         let before = store.reader.statistics.counts.signatures
@@ -106,7 +106,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try store.reader.liveCount(in: menu) == 200)
     }
 
-    @Test func `takes a batch whole or not at all`() async throws {
+    @Test func `applies a batch atomically`() async throws {
         let mesh = try TestMesh()
         let store = try await mesh.centre(all)
         try await store.put(menu, "a", "1")
@@ -121,7 +121,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try store.text(menu, "a") == "1")
     }
 
-    @Test func `judges each write of a batch by what those before it have left`() async throws {
+    @Test func `checks each condition in a batch against the preceding writes`() async throws {
         let mesh = try TestMesh()
         let store = try await mesh.centre(all)
         let key = try RecordKey("a")
@@ -140,7 +140,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try store.reader.get(key, in: menu)?.value?.record.body == [2])
     }
 
-    @Test func `keeps no word of the deletion of what never was`() async throws {
+    @Test func `writes no tombstone for a key that never existed`() async throws {
         let mesh = try TestMesh()
         let store = try await mesh.centre(all)
         try await store.delete(menu, "never")
@@ -167,7 +167,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         }
     }
 
-    @Test func `forgets the name of a request after 250,000 later ones, and no sooner`()
+    @Test func `forgets an idempotency key after exactly 250,000 later ones`()
         async throws
     {
         let mesh = try TestMesh()
@@ -188,7 +188,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try await write("first") != first)
     }
 
-    @Test func `refuses what waited while the disk failed, though the disk works again`()
+    @Test func `fails the queued writes after a disk error, even if the disk recovers`()
         async throws
     {
         let mesh = try TestMesh()
@@ -208,7 +208,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(answer == .failure(.closed))
     }
 
-    @Test func `writes conditionally on the state that the writer saw`() async throws {
+    @Test func `applies a conditional write only if the entity tag matches`() async throws {
         let mesh = try TestMesh()
         let store = try await mesh.centre(all)
         let first = try await store.put(menu, "a", "1")
@@ -222,7 +222,8 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try store.text(menu, "a") == "2")
     }
 
-    @Test func `refuses what its node may not write, and namespaces nobody made`() async throws {
+    @Test func `refuses writes without a grant, a namespace or a free write-once key`() async throws
+    {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)
         let site = try mesh.store(mesh.identity("till"))
@@ -276,7 +277,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(!keys.contains("d/03"))
     }
 
-    @Test func `gives changes from a position on, each key's newest only`() async throws {
+    @Test func `returns only each key's newest change after a feed position`() async throws {
         let mesh = try TestMesh()
         let store = try await mesh.centre(all)
         try await store.put(menu, "a", "1")

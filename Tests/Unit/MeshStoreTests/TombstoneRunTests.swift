@@ -52,7 +52,7 @@ struct MenuServer {
         storage = try mesh.recovering(identity)
     }
 
-    /// Has the record at each sequence number removed as corrupt.
+    /// Corrupts and quarantines the records with these sequence numbers.
     func remove(_ sequences: some Sequence<UInt64>) throws {
         let log = LogName(scope: scope, author: store.reader.author)
         let numbers = sequences.map { "\($0)" }.joined(separator: ",")
@@ -64,6 +64,7 @@ struct MenuServer {
     }
 }
 
+/// A run is a stored range of consecutive deleted keys, which a list can skip.
 @Suite struct TombstoneRunTests {
     @Test func `a list reads one tombstone of a run`() async throws {
         let server = try await MenuServer()
@@ -71,7 +72,7 @@ struct MenuServer {
         try await server.write(.put, 0...300)
         try await server.write(.delete, (0..<300).filter { $0 % 2 == 0 })
         try await server.write(.delete, (0..<300).filter { $0 % 2 == 1 })
-        // Reading any of the others would report it as damage.
+        // Reading any of the other tombstones would report corruption.
         try server.mesh.rot(
             server.identity,
             "UPDATE record SET bytes = x'00' WHERE key > 'k10000' AND key < 'k10300'")
@@ -129,7 +130,7 @@ struct MenuServer {
         try server.restart(
             after: "CREATE TABLE progress AS SELECT * FROM meta WHERE name LIKE 'tomb%'")
         try await server.write(.put, [4])
-        // What a release leaves that neither updates the runs nor signs for them.
+        // Simulate an older release, which updates neither the runs nor their metadata.
         try server.restart(
             after: """
                 DELETE FROM tombstone_run; INSERT INTO tombstone_run SELECT * FROM old;
@@ -147,7 +148,7 @@ struct MenuServer {
         try await server.write(.delete, 0..<9)
         try server.restart(after: "CREATE TABLE old AS SELECT * FROM tombstone_run")
         try await server.write(.put, [4])
-        // A page that the disk never updated.
+        // Simulate a lost page write.
         try server.restart(
             after: "DELETE FROM tombstone_run; INSERT INTO tombstone_run SELECT * FROM old")
         #expect(try server.listed().isEmpty)

@@ -11,16 +11,17 @@ import Testing
 
 private let prices = Scope("prices@site/s1")!
 
-/// Superseded records beyond their room go, in the transaction of whatever else is waiting.
-@Suite struct `A trim` {
-    @Test func `does not end a transaction before a revocation that came with it is carried out`()
+/// Superseded records are retained so that a revocation can restore them. Trimming deletes those
+/// beyond a capacity, in a transaction that it shares with other jobs.
+@Suite struct `Trimming the undo history` {
+    @Test func `does not skip a revocation in the same transaction`()
         async throws
     {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(["prices": .prices])
         let store = try mesh.store(mesh.identity("store"))
         #expect(try await store.reconcile(with: centre) != nil)
-        // One key again and again: what was there before is kept, up to its room.
+        // Overwrite one key until its superseded versions nearly fill the capacity.
         let body = [UInt8](repeating: 1, count: 60_000)
         let write = WriteRequest(
             scope: prices, writes: [Write(.put, try RecordKey("k"), body: body)])
@@ -28,8 +29,8 @@ private let prices = Scope("prices@site/s1")!
         for _ in 1..<(room + room / 64) / (body.count + 64) {
             _ = try await store.writer.write(write)
         }
-        // One of the next writes goes beyond the room. The transaction after it sees that, and the
-        // trim is done with what has come by then: the second revocation.
+        // One of these writes exceeds the capacity. The next transaction notices that, and queues a
+        // trim, which shares a transaction with the second revocation.
         for number in 0..<6 {
             let revocations = try ["a", "b"].map { name in
                 let thief = PeerWriter(mesh.identity("thief-\(number)\(name)"))
@@ -57,7 +58,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(store.reader.statistics.counts.undoDropped > 0)
     }
 
-    @Test func `takes no more of large values than it must, where there are many small ones`()
+    @Test func `drops only as many large values as the small ones displace`()
         async throws
     {
         let mesh = try TestMesh()
@@ -79,12 +80,12 @@ private let prices = Scope("prices@site/s1")!
         }
         store.writer.settle()
         let dropped = store.reader.statistics.counts.undoDropped
-        // Eight times a thousand small ones are some 1.6 MB; a large one is 60 KB.
+        // The 8,000 superseded small values take about 1.6 MB, and a large one takes 60 KB.
         #expect((1...40).contains(dropped), "\(dropped) were dropped")
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `pushes out what two thieves pile up, and nothing that they stole`() async throws {
+    func `drops two attackers' junk, but not the honest values that they overwrote`() async throws {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(["prices": .prices])
         let store = try mesh.store(mesh.identity("store"))
@@ -105,7 +106,7 @@ private let prices = Scope("prices@site/s1")!
                 "soup/\(number)", "0", seen: old.versions.map(\.dot))
         }
         _ = try await store.take(thieves[0].message(stolen))
-        // Each overwrites what the other wrote, and begins new lives, until the room is full thrice.
+        // They overwrite each other, in changing writer generations, for three times the capacity.
         let body = String(repeating: "x", count: 60_000)
         var seen: [Dot] = []
         for round in 0..<3 * UndoClass.others.room.bytes / body.utf8.count {
@@ -130,7 +131,7 @@ private let prices = Scope("prices@site/s1")!
     }
 }
 
-/// A node that writes what it likes, in as many lives as it likes.
+/// A stolen server that signs arbitrary records, in any number of writer generations.
 private struct Thief {
     private(set) var writer: PeerWriter
     private var written: UInt64 = 0

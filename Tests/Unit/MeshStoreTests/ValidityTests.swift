@@ -6,7 +6,7 @@ import MeshStore
 import MeshTesting
 import Testing
 
-@Suite struct `The validity of a key` {
+@Suite struct `The cache validity of a key` {
     @Test func `ends with a write of that key, or when the caches are dropped`() async throws {
         let server = try await MenuServer()
         let store: Store = server.store

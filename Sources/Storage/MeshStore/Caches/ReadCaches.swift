@@ -23,7 +23,7 @@ final class ReadCaches: Sendable {
     /// Valid for one feed position, so it needs no invalidation.
     let bookmarks = Mutex(Bookmarks())
     let counts = CountCache()
-    /// Validities for caches outside the store, by the key's hash. A collision only ends one early.
+    /// Validity flags for external caches, by the key's hash. A collision only invalidates early.
     fileprivate let watches: ScopedCache<Int, Never> = ScopedCache(capacity: 32_768)
     fileprivate let access: Mutex<Validity> = Mutex(Validity())
 
@@ -33,7 +33,7 @@ final class ReadCaches: Sendable {
         lists.invalidate(touched)
         derived.invalidate(touched)
         if touchesPolicies { invalidatePolicies() }
-        // These come last, so that a new validity never covers an old entry of the caches above.
+        // These come last, so that a new validity flag never covers a stale entry of the above.
         let touchesTokens: Bool =
             touched.touchesMesh && touched.scopes.contains { $0.namespace == AppToken.namespace }
         if touched.areUnknown || touchesTokens { endAccess() }
@@ -55,10 +55,10 @@ final class ReadCaches: Sendable {
 }
 
 extension StoreReader {
-    /// Holds while the tokens, the namespace policies and this server's groups stay the same.
+    /// Stays valid until the tokens, the namespace policies or this server's groups change.
     package var accessValidity: Validity { caches.access.withLock { $0 } }
 
-    /// Holds while `get` returns the same for a key.
+    /// Stays valid until the result of `get` for the key changes.
     package func validity(of key: RecordKey, in scope: Scope) -> Validity {
         caches.watches.lookUp(key.hashValue, in: scope).validity
     }

@@ -8,7 +8,6 @@ package final class Validity: Sendable {
 
     package init() {}
 
-    /// Whether nothing has changed yet.
     package var holds: Bool { !hasEnded.load(ordering: .acquiring) }
 
     /// Call this after the change is visible to readers, and before it is acknowledged.

@@ -30,8 +30,8 @@ package struct Expirer {
     private var position: FeedPosition = .beginning
     /// `RuleCounts.lifetimeChanges` when the feed was last read to its end.
     private var followedChanges: Int?
-    /// A confirmed reading of the clock, in milliseconds since 1970. Time runs on from it
-    /// monotonically, so setting the clock has no effect before the peers have judged it.
+    /// A wall clock reading that peers have confirmed, in milliseconds since 1970. It is extended
+    /// by the monotonic clock, so setting the system clock has no effect until they confirm that.
     package var confirmedClock: (wall: UInt64, at: Instant)?
 
     /// - Parameter now: A monotonic clock.
@@ -65,7 +65,7 @@ package struct Expirer {
         return try finish(plan, results: await keys.expire(plan.due))
     }
 
-    /// The same for a host without tasks.
+    /// A synchronous `step`, for a host without Swift concurrency.
     ///
     /// - Parameter write: Stores a tombstone, and returns the error if that fails.
     package mutating func step(_ duty: ExpiryDuty, write: (WriteRequest) -> StoreError?) throws

@@ -4,10 +4,11 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshRules
 
-/// The expiry timers, as a priority queue in the server's notes.
+/// The expiry timers, as a priority queue in the server's local `NoteStore`.
 ///
-/// Each key has one timer, and an entry in each of two indexes that sort by time. One more note
-/// holds the progress, which changes in the same transaction as the timers.
+/// Each key has one timer, and an entry in each of two indexes: one by the server's running time,
+/// and one by the confirmed wall clock. One more note holds the progress, which changes in the same
+/// transaction as the timers.
 struct ExpiryQueue {
     /// The name of a timer's note.
     typealias ID = [UInt8]

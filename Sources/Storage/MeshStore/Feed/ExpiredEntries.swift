@@ -6,7 +6,8 @@ internal import MeshRules
 internal import MeshTrust
 
 extension RecordSnapshot {
-    /// Counts the sequence numbers that belonged to log entries which retention has removed.
+    /// Counts how many of the sequence numbers that a change-feed consumer has skipped were log
+    /// entries that retention removed. The scope's purge lists name the removed records.
     func expiredCount(
         among skipped: [Author: [ClosedRange<UInt64>]], in scope: Scope, root: RootDocument
     ) throws -> UInt64 {

@@ -3,9 +3,8 @@
 package import MeshCore
 package import MeshRules
 
-/// What a consumer asks of the paged feed.
+/// A consumer's request to follow the change feed, with the state from which it resumes.
 package struct FeedSubscription: Sendable {
-    /// Selects scopes and keys.
     package struct Filter: Sendable {
         let includesScope: @Sendable (Scope) -> Bool
         let includesKey: @Sendable (Scope, RecordKey) -> Bool
@@ -37,7 +36,6 @@ package struct FeedSubscription: Sendable {
     /// Whether such a consumer also wants the keys that are erased while it is connected.
     package var wantsErasedKeys: Bool = false
 
-    /// A new consumer.
     package init() {}
 }
 

@@ -3,7 +3,7 @@
 internal import MeshCore
 internal import MeshRules
 
-/// The end of the feed, and where each namespace last changed in it.
+/// The end of the change feed, and the position of each namespace's last change.
 struct FeedTail {
     private static let namespacesMax = 4096
 

@@ -8,11 +8,12 @@ internal import Synchronization
 
 /// Reads the change feed for one connection, one snapshot per page.
 ///
-/// A consumer that stores progress has a `ScopeFollower` for each scope, which may scan, wait or
-/// reset. One that stores only a cursor has none, and receives the changes in feed order.
+/// A consumer may store its progress in each log. It then has a `ScopeFollower` for each scope,
+/// which may scan the logs, wait for missing records or reset the consumer. A consumer that stores
+/// only a cursor has none, and receives the changes in feed order.
 ///
-/// A page costs what it contains, however many scopes the consumer follows. After an error the
-/// value is unusable, and the consumer resumes from its stored progress.
+/// The cost of a page depends on its content, not on the number of scopes. After an error the value
+/// is unusable, and the consumer resumes from its stored progress.
 package struct PagedFeed: Sendable {
     /// Why the connection has to end.
     package enum Interruption: Error {
@@ -130,7 +131,7 @@ package struct PagedFeed: Sendable {
         for scope in Set(held).union(subscription.scopes.keys).sorted(by: >) {
             let fingerprint = filter.includesScope(scope) ? filter.fingerprint(scope) : nil
             var progress = subscription.scopes[scope] ?? ScopeProgress(filter: fingerprint ?? 0)
-            // Such a scope has begun since the cursor, unless the consumer has widened its filter.
+            // A scope without progress is newer than the cursor, unless the filter was widened.
             if let cursor = subscription.cursor, subscription.scopes[scope] == nil {
                 progress.expectsAll =
                     try worth != .valid || !store.read { try $0.held(scope, at: cursor.position) }
@@ -142,7 +143,7 @@ package struct PagedFeed: Sendable {
             }
             if fingerprint != nil { unplanned.append(scope) }
             followers[scope] = ScopeFollower(scope, progress)
-            // The first cursor may be stored only together with what it means for each scope.
+            // The consumer must store each scope's progress together with the first cursor.
             changed.insert(scope)
         }
     }
@@ -276,7 +277,7 @@ package struct PagedFeed: Sendable {
         for entry in entries {
             if page.isFull { break }
             let (scope, key, version) = entry.parts
-            // It may cut off records that the consumer has from another server.
+            // A revocation may invalidate records that the consumer received from another server.
             if scope == Revocation.scope {
                 unplanned = followers.keys.filter(filter.includesScope).sorted(by: >)
             }
@@ -322,7 +323,7 @@ package struct PagedFeed: Sendable {
             return page.add(followers[scope]?.take(version, of: versions, at: now))
         }
         if cause != .expired { page.add(followers[scope]?.takeRemoval(of: key, leaving: versions)) }
-        // A bare key also selects later entries, which a restored server may lack.
+        // An erased key also matches the consumer's later entries, which a restored server lacks.
         let sendsKey = wantsErasedKeys && followers[scope]?.progress.isAhead == false
         if cause != .erased || !wantsErasures || sendsKey {
             let name = KeyName(scope: scope, key: key)

@@ -4,7 +4,8 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshRules
 
-/// Stores the permanent set in the notes, which no revocation, fork or rebuild touches.
+/// Persists the `PermanentSet`, the records that must outlive their logs, in the local `NoteStore`.
+/// No revocation, fork or rebuild affects that store.
 struct PermanentNotes {
     let notes: any NoteStore
     /// An erasure lets its reader test guesses of the keys, so it is encrypted like the records.
@@ -52,7 +53,7 @@ struct PermanentNotes {
     }
 
     private func decode(_ value: [UInt8]) throws(WireError) -> PermanentSet.Entry {
-        // A note may be older than the seal. Its name is a hash, which rejects a corrupt one.
+        // A note may predate encryption. `load` rejects a corrupt one by its hash.
         var reader = WireReader(seal?.open(value) ?? value)
         let arrival = FeedPosition(String(decoding: try reader.short(), as: UTF8.self))
         let copy = try RecordCopy(decoding: try reader.take(reader.left))

@@ -6,7 +6,11 @@ internal import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// Adds every permanent record that the store receives to its set, and puts it in force.
+/// Collects and enforces permanent records: policies, erasures, fleet changes and token
+/// revocations, which stay in force even if their log is revoked, forked or rolled back.
+///
+/// They arrive in their own logs or as copies from other servers. A token revocation has no
+/// operator's signature, so its copy carries an endorsement, the signature of a central server.
 package struct PermanentRecords: Sendable {
     private typealias Entry = PermanentSet.Entry
 

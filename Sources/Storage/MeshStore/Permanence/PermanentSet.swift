@@ -3,12 +3,14 @@
 internal import MeshCore
 internal import MeshRules
 
-/// The permanent records that a server has ever held, whatever became of the logs that held them.
+/// Every record that this server has seen which must outlive its log, such as an erasure or a token
+/// revocation. See `PermanentRecord`.
 struct PermanentSet {
     struct Entry {
         let record: PermanentRecord
         /// Where the record first arrived in this server's feed; nil if only a copy has.
         let arrival: FeedPosition?
+        /// A central server's signature that vouches for the copy of a token revocation.
         var endorsement: RecordCopy.Endorsement?
 
         var copy: RecordCopy { RecordCopy(record, endorsement: endorsement) }
@@ -48,7 +50,7 @@ struct PermanentSet {
         return changes
     }
 
-    /// A new entry comes last.
+    /// Returns the entries in insertion order.
     func all(in scope: Scope) -> [Entry] { order[scope]?.compactMap { entries[scope]?[$0] } ?? [] }
 
     func count(in scope: Scope) -> Int { entries[scope]?.count ?? 0 }

@@ -3,7 +3,8 @@
 internal import MeshCore
 internal import MeshRules
 
-/// Decides when the permanent records of each scope are checked.
+/// Decides when the `Republisher` checks each scope for permanent records, such as erasures and
+/// policies, that the logs have lost or that need copies at other sites.
 struct RepublishSchedule {
     /// Sites join and leave without a commit, so every scope is checked this often.
     private static let period: Duration = .seconds(3600)

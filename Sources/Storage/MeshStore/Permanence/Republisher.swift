@@ -6,7 +6,10 @@ internal import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// Writes the permanent records that the logs have lost, and the copies that other servers need.
+/// Rewrites the permanent records that the logs have lost, and copies them to other sites.
+///
+/// Such records, like erasures and policies, must stay in force even if their log is revoked or
+/// rolled back. `RecordPlacement` decides where each one belongs.
 package final class Republisher: Sendable {
     /// The writes of one pass, each with the scope of its permanent record.
     private struct Pass {

@@ -5,7 +5,10 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 
-/// Answers the purge claims of a site at a central server. `PurgeClaim.judge` decides.
+/// Reviews a site's purge claims at a central server, and deletes those that it has decided.
+///
+/// Purge lists name the records that retention removes, and are lost if their author is revoked. A
+/// `PurgeClaim` is a site server's request to list such records again.
 struct ClaimReview {
     /// A stolen server may have written any number of claims, and retention has to go on.
     private static let claimsPerRun: Int = 256
@@ -44,7 +47,7 @@ struct ClaimReview {
         try writer.purges.write([WriteRequest(scope: home, writes: [answer])])
     }
 
-    /// - Returns: false if this server cannot judge all of the claim yet.
+    /// - Returns: false if this server cannot decide all of the claim yet.
     private func review(_ version: StoredVersion) throws -> Bool {
         let claimant: NodeID = version.dot.author.node
         let claim: PurgeClaim? = store.attempt("read a purge claim") {

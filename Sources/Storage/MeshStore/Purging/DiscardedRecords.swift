@@ -5,7 +5,8 @@ internal import MeshCrypto
 package import MeshReplication
 package import MeshRules
 
-/// Reads and prunes the archive of discarded records. Its methods block.
+/// Reads and prunes the local archive of records that a revocation or a fork has removed. Its
+/// methods block.
 package struct DiscardedRecords {
     private let store: StoreReader
 

@@ -6,12 +6,12 @@ package import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 
-/// Removes the rows that erasures cover. Its methods block, so call them on a reader thread.
+/// Removes the rows covered by erasures, an operator's signed orders to destroy some keys' records.
+/// Its methods block, so call them on a reader thread.
 package struct Eraser: Sendable {
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
 
-    /// Works on a store.
     package init(_ writer: StoreWriter) { self.writer = writer }
 
     /// The scopes with an erasure that this server has not confirmed.
@@ -63,7 +63,7 @@ package struct Eraser: Sendable {
         try DiscardedRecords(store).prune(by: PurgeEvidence(), using: writer)
     }
 
-    /// Records that these erasures are done, in the database that they were done to.
+    /// Records in the database that these erasures are complete.
     package func confirm(_ erasures: ErasureSet, of scope: Scope) throws {
         try writer.purges.run(.mark(Self.partsMark(of: scope), Self.hash(of: erasures)))
         try writer.purges.run(.mark(Self.mark(of: scope), Self.hash(of: erasures)))

@@ -5,14 +5,13 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 
-/// Finds writes that reached a dropped namespace after the drop. It needs no round of retention.
+/// Finds writes that reached a dropped namespace after the drop, without waiting for the purger.
 package struct LateWrites {
     private let store: StoreReader
 
-    /// Reads from a store.
     package init(_ store: StoreReader) { self.store = store }
 
-    /// The first scope of a dropped namespace that has some. Only central servers keep them.
+    /// The first scope of a dropped namespace that has late writes. Only central servers keep them.
     package func firstScope(in namespace: String) throws -> Scope? {
         guard store.identity.certificate.ticket.isCentral,
             let name = BuiltIn.policyKey(of: namespace),

@@ -5,7 +5,11 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 
-/// Returns verified entries to the purge lists of a scope. `PurgeLedger` decides which.
+/// Restores the entries that a scope's purge lists have lost, as when their author is revoked.
+///
+/// The lists name the records that retention removes, and the `PurgeLedger` is this server's local
+/// history of them. A central server lists the lost entries again itself. A site server writes a
+/// `PurgeClaim`, which asks the centre to do so.
 struct ListRecovery {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -61,7 +65,7 @@ struct ListRecovery {
             let isAnswered: Bool = try versions.contains {
                 try store.certificates.latest(of: $0.dot.author.node)?.ticket.isCentral == true
             }
-            // The answer may have come with a list since the comparison.
+            // The centre's response may have arrived, with a new list, since the lists were read.
             ledger.compare(with: try writer.purges.lists(of: scope), under: rule)
             if isAnswered { ledger.closeClaim(at: rule.now) } else { ledger.claimed = DotSet() }
         }

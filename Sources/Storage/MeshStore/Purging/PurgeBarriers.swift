@@ -6,12 +6,14 @@ internal import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// Holds the barrier of each ledger in memory, where the admission of commits reads it.
+/// Holds each scope's barrier: the purged records that must not be accepted from peers again,
+/// although the replicated purge lists may no longer name them.
 ///
-/// A scope that may have lost lists is barred by its whole ledger until the purger has compared the
-/// two, so no stale value enters in between.
+/// A revocation can remove those lists. The barrier is then the whole `PurgeLedger`, this server's
+/// local history of the lists, until the purger has compared the two. No stale value can enter in
+/// between.
 final class PurgeBarriers: Sendable {
-    /// This mark is not empty while any scope has a barrier.
+    /// The name of a metadata value that is non-empty while any scope has a barrier.
     private static let mark: String = "barriers"
 
     private let sets: Mutex<[Scope: DotSet]> = Mutex([:])
@@ -23,10 +25,10 @@ final class PurgeBarriers: Sendable {
 
     var all: [Scope: DotSet] { sets.withLock { $0 } }
 
-    /// This changes whenever a revocation cuts lists.
+    /// This changes whenever a revocation removes purge lists.
     var generation: Int { cutCount.load(ordering: .sequentiallyConsistent) }
 
-    /// Has no effect if lists were cut since `generation`, because the barrier may be too low.
+    /// Has no effect if lists were removed since `generation`, as the barrier may be incomplete.
     func set(_ barrier: DotSet, for scope: Scope, generation: Int) {
         sets.withLock {
             if generation == self.generation { $0[scope] = barrier.isEmpty ? nil : barrier }

@@ -7,7 +7,7 @@ package import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// Blocking calls for background work, which runs on a reader thread.
+/// Blocking store operations for retention and erasure, which run on a reader thread.
 package struct PurgeJobs: Sendable {
     private static let noticesPerJob = 4096
 
@@ -34,7 +34,7 @@ package struct PurgeJobs: Sendable {
         for request in requests { _ = try wait { .write(request, $0) } }
     }
 
-    /// Whether this server may write the purge lists of a scope.
+    /// Whether this server may write a scope's purge lists, which name the records to remove.
     func mayList(_ scope: Scope) -> Bool {
         NamespacePolicy.purgeLists.admits(store.certificates.own, to: PurgeList.scope(for: scope))
             && !store.revoked.contains(store.identity.certificate)
@@ -52,11 +52,12 @@ package struct PurgeJobs: Sendable {
         ScopeLists(of: scope, try listRecords(of: scope))
     }
 
-    /// The places with which an erasure covers expired entries whose timestamps were in the future.
+    /// The last dot in each log of the expired entries that had future timestamps. An erasure needs
+    /// these, because its time limit does not cover such entries.
     package func misdatedPlaces(in scope: Scope) throws -> [Dot] {
         let misdated: DotSet = try lists(of: scope).misdated
         if misdated.isEmpty { return [] }
-        // A forged place beyond a frontier would erase later writes of the key.
+        // A forged sequence number beyond a frontier would erase later writes of the key.
         return misdated.intersection(try ScopeScan(scope, in: store) {}.known).ends
     }
 

@@ -4,7 +4,8 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
 
-/// One round in which a central server extends the purge lists of a scope. The plans decide.
+/// One round in which a central server extends a scope's purge lists, which name the records that
+/// all replicas remove. It scans the logs, and a `PurgePlan` selects the records.
 struct PurgeListing {
     let writer: StoreWriter
     let scope: Scope
@@ -13,7 +14,8 @@ struct PurgeListing {
     let scan: ScopeScan
     let evidence: PurgeEvidence
 
-    /// Whether a tombstone round can judge the logs of every author.
+    /// Whether every author is revoked, has left or has just synced with this server, so that none
+    /// of its records is still in transit.
     var isEveryAuthorSettled: Bool { scan.logs.allSatisfy { isSettled($0.log.author.node) } }
 
     private func isSettled(_ node: NodeID) -> Bool {

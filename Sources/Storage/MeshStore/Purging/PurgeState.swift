@@ -9,7 +9,7 @@ internal import Synchronization
 
 /// What a store keeps in memory about retention and erasure.
 package final class PurgeState: Sendable {
-    /// Why a central server lists nothing of a namespace now.
+    /// Why a central server cannot extend the purge lists, which name the records to remove.
     package enum Obstacle: Hashable, Sendable {
         /// No other server confirms the clock.
         case clock
@@ -87,7 +87,7 @@ package final class PurgeState: Sendable {
         horizon != start && hasOutrun(position)
     }
 
-    /// What holds up a namespace, in its first such scope.
+    /// The first scope of a namespace in which retention is blocked, and the reason.
     package func obstacle(in namespace: String) -> (scope: Scope, obstacle: Obstacle)? {
         obstacles.withLock { $0.filter { $0.key.namespace == namespace } }.min { $0.key < $1.key }
             .map { ($0.key, $0.value) }

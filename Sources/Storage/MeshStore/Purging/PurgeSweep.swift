@@ -4,7 +4,8 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
 
-/// Carries out the purge lists of one scope at this server. `PurgeRule` decides.
+/// Applies a scope's purge lists, which name the records that retention removes, to this server's
+/// rows. `PurgeRule` decides whether to delete a row or to hide it, which can be undone.
 struct PurgeSweep {
     private typealias Step = (row: StoredRow, action: PurgeRule.Action)
 
@@ -20,7 +21,7 @@ struct PurgeSweep {
     let lists: ScopeLists
     let scan: ScopeScan
 
-    /// - Parameter doubt: Receives the listed values that are live, before any is hidden.
+    /// - Parameter onLiveValues: Receives the listed values that are live, before any is hidden.
     /// - Returns: False if a listed record was too young by this server's clock.
     func run(noting findings: inout PurgeLedger.Findings, doubt: (DotSet) throws -> Void) throws
         -> Bool
@@ -43,7 +44,7 @@ struct PurgeSweep {
                 if rows.contains(where: { $0.isLive && rule.action(for: $0) == nil }) {
                     isComplete = false
                 }
-                // A hidden tombstone leaves the feed without a notice.
+                // Hiding a tombstone adds no feed entry, so earlier cursors must become invalid.
                 let tombstones = actions.filter { $0.0.isLive && $0.0.held.record.kind == .delete }
                 if let last = tombstones.map(\.0.position).max() {
                     try writer.purges.raiseHorizon(to: last)

@@ -7,6 +7,10 @@ internal import MeshTrust
 internal import Synchronization
 
 /// Schedules retention for all scopes of a store. `run` blocks, so call it on a reader thread.
+///
+/// Central servers write purge lists, which name the records to remove, and every server sweeps the
+/// listed records. If lists are lost, site servers write claims that ask the centre to restore
+/// them.
 package struct Purger: Sendable {
     /// How long the feed keeps the notice that a record was removed.
     private static let noticeLifetime = Duration.seconds(30 * 86_400)
@@ -17,7 +21,7 @@ package struct Purger: Sendable {
         let start: UInt64
         let wait: Duration
 
-        /// A clock that went back makes it due.
+        /// Returns zero if the clock has been set back.
         func remaining(at now: UInt64) -> Duration {
             now < start ? .zero : max(.zero, wait - .milliseconds(now - start))
         }
@@ -26,12 +30,11 @@ package struct Purger: Sendable {
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     private var timers: [Scope: Timer] = [:]
-    /// This holds the time of each revocation of a central server, until another one may be known.
+    /// Caches the times at which central servers were revoked.
     private var centreRevocations: [UInt64]?
     private var next = Timer(start: 0, wait: .zero)
     private var discards: Timer = Timer(start: 0, wait: .zero)
 
-    /// Works on a store.
     package init(_ writer: StoreWriter) { self.writer = writer }
 
     /// Whether `run` has anything to look at. It does not read the database.

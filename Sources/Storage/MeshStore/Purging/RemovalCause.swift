@@ -6,7 +6,8 @@ internal import MeshRules
 internal import MeshTrust
 
 extension PurgeState {
-    /// Why a key has lost its records; nil for a revocation, a repair or a missed tombstone.
+    /// Whether an erasure or retention has removed a key's records, for the change feed. Returns
+    /// nil for other causes: a revocation, a repair or a missed tombstone.
     func removal(of name: KeyName, in snapshot: any RecordSnapshot, root: RootDocument) throws
         -> Removal?
     {

@@ -7,9 +7,13 @@ internal import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// Lists and sweeps one scope, as far as either is due.
+/// Runs the steps of retention that are due for one scope.
+///
+/// 1. `ListRecovery` restores lost entries of the purge lists, which name the records to remove.
+/// 2. On a central server, `PurgeListing` adds expired records to the lists.
+/// 3. `PurgeSweep` removes the listed records, and the local `PurgeLedger` remembers them.
 struct ScopePurge {
-    /// How soon a round that had to wait is tried again, at most.
+    /// The longest delay before a postponed round is retried.
     private static let retry = Duration.seconds(300)
     /// The same for a server that is catching up.
     private static let catchUpRetry = Duration.seconds(10)
@@ -99,7 +103,7 @@ struct ScopePurge {
         return rule.interval
     }
 
-    /// A stamp must not stand in for the arrival here: an entry may have waited at its site.
+    /// Dates records by their arrival here, not by their timestamps: they may have waited offline.
     private func withTimeline(_ rule: PurgeRule, _ evidence: PurgeEvidence) throws -> PurgeRule {
         let span = rule.retention.period?.duration ?? PurgeRule.lateWriteGrace
         guard evidence.canMeasure(span) else { return rule }
@@ -144,11 +148,11 @@ struct ScopePurge {
         let remaining = progress.sweep.remaining(of: rule.interval, now: rule.now, input: input)
         guard remaining == .zero else { return remaining }
         let lists = ScopeLists(of: scope, records)
-        // A revocation may have cut the lists since the recovery read them.
+        // A revocation may have removed lists since the recovery read them.
         ledger.value.compare(with: lists, under: rule)
         let scan = try ScopeScan(scope, in: store, pause: pause)
         let sweep = PurgeSweep(writer: writer, scope: scope, rule: rule, lists: lists, scan: scan)
-        // Lists can be cut before the first sweep of an upgraded server has filled its ledger.
+        // Lists can be lost before the first sweep of an upgraded server has filled its ledger.
         if !store.revoked.isEmpty || ledger.value.timeSinceLoss(at: rule.now) != nil {
             try sweep.restoreUnlisted(except: ledger.value.barrier(under: rule))
         }

@@ -18,14 +18,14 @@ struct ScopeScan {
     }
 
     private static let rowsPerPage = 256
-    /// Sizes are unknown until rows are read, so a page of large values is cut between reads.
+    /// Sizes are unknown until rows are read, so small reads let a page of large values end early.
     private static let rowsPerRead = 32
 
     private let store: StoreReader
     private let pause: () throws -> Void
     /// The logs that have a head here, in order.
     private(set) var logs: [(log: LogName, head: LogHead)] = []
-    /// How far seals list each log.
+    /// The last sequence number of each log that a lineage summary lists.
     let sealed: [Author: UInt64]
     private(set) var lives = ScopeLives()
 

@@ -3,7 +3,8 @@
 internal import MeshCore
 internal import MeshRules
 
-/// The purge ledger of a scope. It is a mark of the database, so backups and standbys have it.
+/// Loads and saves a scope's `PurgeLedger`, the local history of what retention has removed. It is
+/// metadata in the database, so backups and standbys have it.
 struct StoredLedger {
     private let mark: String
     private var saved: PurgeLedger

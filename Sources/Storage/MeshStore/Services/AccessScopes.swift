@@ -12,7 +12,7 @@ internal import Synchronization
 package struct AccessScopes {
     struct State {
         fileprivate var catchUp = CatchUp()
-        /// For each unconfirmed scope, the last comparison, which arriving records may satisfy.
+        /// The last anti-entropy result of each unconfirmed scope, which new records may satisfy.
         fileprivate var awaited: [Scope: ScopeAgreement] = [:]
     }
 
@@ -118,7 +118,7 @@ package struct AccessScopes {
 }
 
 extension StoreReader {
-    /// Answers a peer's turn of anti-entropy, and notes which scopes it shows to be complete here.
+    /// Responds to a peer's anti-entropy message, and records which scopes it proves complete here.
     package func answer(_ turn: SyncTurn, in session: inout SyncSession) throws
         -> SyncSession.Outcome
     {

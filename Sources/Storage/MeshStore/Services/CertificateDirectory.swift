@@ -48,7 +48,6 @@ package struct CertificateDirectory: Sendable {
         try store.read { try $0.facts(.certificates(of: node)) }.certificates[node] ?? []
     }
 
-    /// A node's newest certificate.
     package func latest(of node: NodeID) throws -> Certificate? {
         try all(of: node).first
     }
@@ -112,7 +111,7 @@ package struct CertificateDirectory: Sendable {
             let known = newest[one.node]?.ticket.serial ?? []
             if known.lexicographicallyPrecedes(one.ticket.serial) { newest[one.node] = one }
         }
-        // They are large to move about, and may be thousands.
+        // Sort indices, because certificates are large to move and there may be thousands.
         let all = Array(newest.values)
         return all.indices.sorted { one, other in
             (all[one].ticket.site, all[one].ticket.node, all[one].node)
@@ -128,8 +127,8 @@ package struct CertificateDirectory: Sendable {
         try store.read { try $0.certificates() + $0.retiredCertificates() }
     }
 
-    /// Restores the certificates in the records from their copies in the notes, and vice versa.
-    /// No peer may have that of a removed server, and without it new nodes reject its records.
+    /// Restores certificates from their copies in the `NoteStore`, and vice versa. Peers may all
+    /// lack a removed server's certificate, and without it new nodes reject that server's records.
     package func repairCopies() {
         func named(_ list: [[UInt8]]) -> [Digest: [UInt8]] {
             Dictionary(list.map { (Blake2b.hash($0), $0) }, uniquingKeysWith: { one, _ in one })

@@ -6,7 +6,10 @@ internal import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// Stores the `CopyIdentity` of a database that lacks no sales, so that a restart need not wait.
+/// Records locally that this copy of the database has all sales (decrements of bounded counters).
+///
+/// A copied or restored database may lack some, so its server must wait for peers before it spends
+/// counter rights. After a plain restart the stored `CopyIdentity` matches, and it need not wait.
 package struct CopyNote {
     private static let name: [UInt8] = Array("confirmed".utf8)
 
@@ -27,7 +30,7 @@ package struct CopyNote {
             isRefilling: store.accessScopes.isNewOrRestored)
     }
 
-    /// What the note has to say now.
+    /// The value that should be stored now.
     package var current: [UInt8] {
         store.rights.directory.isCatchingUp ? CopyIdentity.unconfirmed : identity.encoded
     }

@@ -11,7 +11,6 @@ package struct DeliveryNotes: Sendable {
 
     init(notes: any NoteStore) { self.notes = notes }
 
-    /// Stores how far the centre has confirmed some logs.
     package func save(_ positions: [LogName: UInt64]) throws {
         try notes.keep(
             .delivered,
@@ -22,7 +21,7 @@ package struct DeliveryNotes: Sendable {
             })
     }
 
-    /// Deletes the confirmations of spent logs, a limited number at a time.
+    /// Deletes the confirmations of logs that no longer exist, a limited number at a time.
     package func remove(_ logs: Set<LogName>) throws {
         for log in logs.sorted().prefix(Self.removalsMax) {
             try notes.keep(.delivered, Self.noteName(of: log), value: nil)
@@ -36,7 +35,6 @@ package struct DeliveryNotes: Sendable {
         return name.bytes
     }
 
-    /// The stored confirmations.
     package func all() throws -> [LogName: UInt64] {
         var positions: [LogName: UInt64] = [:]
         for note in try notes.all(.delivered) {

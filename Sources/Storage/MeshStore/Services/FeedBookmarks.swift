@@ -7,27 +7,25 @@ package import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// Where a follower stands that was told of everything so far.
+/// The resume point of a change-feed consumer that has received every change so far.
 package struct Bookmark: Sendable {
     /// The last change of this server's feed.
     package let position: FeedPosition
-    /// An encoded `Checkpoint`, for other servers of the site; nil where it is too large to be
-    /// carried.
+    /// An encoded `Checkpoint`, with which other servers of the site can resume; nil if too large.
     package let checkpoint: [UInt8]?
 
-    /// Names a bookmark, as a follower brings it back.
     package init(position: FeedPosition, checkpoint: [UInt8]?) {
         self.position = position
         self.checkpoint = checkpoint
     }
 
-    /// The same for this server alone: where something could not be read, and so not told.
+    /// A bookmark that is valid only at this server, for when a corrupt record was not delivered.
     var ofThisServer: Bookmark {
         Bookmark(position: position, checkpoint: nil)
     }
 }
 
-/// The bookmarks of followers since the last change: many follow the same scopes.
+/// Caches the bookmarks for the current feed position, as many consumers follow the same scopes.
 struct Bookmarks {
     private static let countMax = 256
 
@@ -96,16 +94,15 @@ package struct FeedBookmarks: Sendable {
     /// The count that `make` takes as `since`.
     package var corruptReads: Int { store.damageMet }
 
-    /// Where a follower stands that has come to a position of the feed; nil where there is more to
-    /// tell.
+    /// Creates the bookmark for a feed position; nil if the feed has later entries.
     ///
-    /// What it claims is exactly what was told: of less a change could be left out at another
-    /// server, and of more one that is lost with this server would be shown for ever.
+    /// The checkpoint must cover exactly what was delivered. Otherwise, after a failover, the
+    /// consumer could miss a change, or keep one for ever that was lost with this server.
     ///
     /// - Parameters:
-    ///   - name: the same for the same scopes.
-    ///   - damage: `damageMet` from before the changes were read. What could not be read was not
-    ///     told, so where more was met the bookmark counts at this server alone.
+    ///   - name: a cache key that identifies `scopes`.
+    ///   - corruptReadsBefore: `corruptReads` from before the changes were read. If it has grown, a
+    ///     record may have been skipped, so the bookmark is valid only at this server.
     package func make(
         at position: FeedPosition, of name: String, since damage: Int, _ scopes: (Scope) -> Bool
     ) throws -> Bookmark? {
@@ -128,11 +125,11 @@ package struct FeedBookmarks: Sendable {
         return bookmark
     }
 
-    /// A page of records, and from where to follow them.
+    /// A page of records, and the bookmark from which to follow their changes.
     package func listToFollow(
         _ scope: Scope, prefix: [UInt8], limit: Int, isLast: (KeyState) -> Bool
     ) throws -> (states: [KeyState], bookmark: Bookmark) {
-        // Read before the records, so that nothing that comes meanwhile is left out.
+        // Take the position first, so that no concurrent change is missed.
         let (position, damage) = (store.lastPosition, store.damageMet)
         let (states, bookmark) = try store.read(allOf: scope) { snapshot in
             let checkpoint = try checkpoint(
@@ -146,7 +143,7 @@ package struct FeedBookmarks: Sendable {
         return (states, store.damageMet == damage ? bookmark : bookmark.ofThisServer)
     }
 
-    /// How far each log of some scopes is known; nil where there are too many to be carried.
+    /// The progress of each log in some scopes; nil if there are too many for a checkpoint.
     private func checkpoint(
         of scopes: (Scope) -> Bool, _ snapshot: any RecordSnapshot
     ) throws -> Checkpoint? {
@@ -161,7 +158,7 @@ package struct FeedBookmarks: Sendable {
             for (log, head) in heads {
                 guard let told = head.told else { continue }
                 checkpoint.note(told, of: log)
-                // Of the logs of a node only the latest goes on.
+                // Only a node's latest log can still grow.
                 let isLatest = nodes.insert(log.author.node).inserted
                 if isLatest, named < StoreLimits.logsNamed {
                     named += 1
@@ -252,7 +249,7 @@ package struct FeedBookmarks: Sendable {
         }
     }
 
-    /// The logs of a scope; nil where there are more than a follower can carry.
+    /// The logs of a scope; nil if there are too many for a checkpoint.
     private static func heads(
         of scope: Scope, _ snapshot: any RecordSnapshot
     ) throws -> [(log: LogName, head: LogHead)]? {

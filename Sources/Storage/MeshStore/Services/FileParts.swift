@@ -5,6 +5,9 @@ package import MeshReplication
 internal import MeshRules
 
 /// Reads the hidden records of the files in one scope. Every method reads the database.
+///
+/// A file's visible record is its head. Each upload attempt writes a separate copy of the content,
+/// which consists of chunks and a marker record.
 package struct FileParts: Sendable {
     /// A copy that no live head needs.
     package struct Orphan: Hashable, Sendable {

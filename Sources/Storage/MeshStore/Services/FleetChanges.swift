@@ -7,7 +7,8 @@ package import MeshRules
 package import MeshTrust
 internal import Synchronization
 
-/// Stores the signed changes of groups and seeds, and each server's receipt for them.
+/// Stores the operator's signed changes to site groups and seed addresses, and the receipts with
+/// which servers confirm them.
 package struct FleetChanges: Sendable {
     /// The merged changes. They only grow while the process runs, whatever happens to the records.
     final class Cache: Sendable {

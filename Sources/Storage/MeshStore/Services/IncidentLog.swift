@@ -6,7 +6,8 @@ internal import MeshReplication
 package import MeshRules
 package import MeshTrust
 
-/// Reads and writes the incident records, which are in the status scope of their site.
+/// Reads and writes incidents, which report lost or damaged writes to the operator. They are
+/// records in the status scope of their site.
 package struct IncidentLog: Sendable {
     /// Counts the transactions that may have changed incidents, so that readers need not poll.
     package struct Revisions: Sendable {

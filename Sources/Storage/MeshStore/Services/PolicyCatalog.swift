@@ -5,26 +5,22 @@ package import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 
-/// What new writes of a namespace follow.
+/// The policy that applies to a namespace's new writes.
 package struct CurrentPolicy: Sendable {
-    /// The policy.
     package let policy: NamespacePolicy
-    /// How durable a write is to be where its app does not say.
+    /// The default acknowledgement level.
     package let acknowledged: AckLevel
 }
 
-/// A policy that is known of a namespace.
+/// A current or earlier policy of a namespace.
 package struct KnownPolicy: Sendable {
-    /// The namespace.
     package let namespace: String
-    /// Its name in commits.
+    /// The ID by which commits refer to the policy.
     package let id: PolicyID
-    /// What an operator has signed.
     package let document: PolicyDocument
-    /// Whether it is the one for new writes.
+    /// Whether it applies to new writes.
     package let isCurrent: Bool
 
-    /// The policy.
     package var policy: NamespacePolicy { document.policy }
 }
 
@@ -55,12 +51,12 @@ package struct PolicyCatalog: Sendable {
         return current
     }
 
-    /// Every policy that is known of a namespace, the current one first: two sides of a cut may
-    /// have made one each, and what was written under either stands.
+    /// Every known policy of a namespace, the current one first. Both sides of a network partition
+    /// may have defined one, and records written under either remain valid.
     package func all(of namespace: String) throws -> [KnownPolicy] {
         guard let name = BuiltIn.policyKey(of: namespace) else { return [] }
         let versions: [StoredVersion] = try store.read { try $0.state(of: name) }?.versions ?? []
-        // A drop holds while its record is lost.
+        // A namespace stays dropped even if the record that dropped it is lost.
         let drop: [[UInt8]] = store.purging.drops[namespace].map { [$0.encoded] } ?? []
         let documents = PolicyDocument.ordered(
             versions.map(\.record.body) + drop, root: store.identity.root)

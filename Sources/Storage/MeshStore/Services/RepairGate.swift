@@ -5,11 +5,11 @@ internal import MeshReplication
 internal import MeshRules
 internal import Synchronization
 
-/// Refuses operations that would take missing records for absent ones while a scope is repaired.
+/// Refuses operations that would mistake lost records for absent ones while a scope is repaired.
 ///
-/// The mesh's own namespaces are exempt: a server needs what it has of them to repair itself.
+/// System namespaces are exempt, because a server needs them to repair itself.
 package struct RepairGate: Sendable {
-    /// How long a corrupt row counts as under repair. No peer may have it, so this must end.
+    /// How long a corrupt row counts as under repair. This must end, as all peers may lack the row.
     private static let repairWindow = Duration.seconds(600)
 
     let store: StoreReader
@@ -26,7 +26,7 @@ package struct RepairGate: Sendable {
         store.statistics.sinceDamage.flatMap { $0 < Self.repairWindow ? $0 : nil }
     }
 
-    /// Whether certainly no scope is being repaired. Does no I/O.
+    /// True only if no scope is being repaired. Does no I/O.
     package var isIdle: Bool { journal?.awaitsRefill != true && recentDamageAge == nil }
 
     /// Whether a scope may lack records that a peer has yet to send again.
@@ -38,7 +38,7 @@ package struct RepairGate: Sendable {
         guard let journal else { return false }
         if journal.awaitsRefill(of: scope) { return true }
         guard let age = recentDamageAge else { return false }
-        // Damage that a read has just found is not yet counted in the database.
+        // Corruption that a read has just found is not yet counted in the database.
         if age < .seconds(1) { return true }
         return try snapshot?.holeCount(in: scope) ?? store.damageCount(in: scope) > 0
     }

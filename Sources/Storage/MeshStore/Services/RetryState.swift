@@ -4,12 +4,13 @@ internal import MeshCore
 package import MeshReplication
 internal import MeshRules
 
-/// What a store keeps about requests that may have reached several servers.
+/// Keeps a request that a client has retried at several servers from taking effect twice.
 package struct RetryState {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
 
-    /// Reads the stored gaps. Corrupt ones are reported as retries that cannot be verified.
+    /// Loads the ranges of neighbours' logs that have not been checked for duplicate increments. If
+    /// they are corrupt, that is counted as an unverified retry.
     func loadHistoryGaps() throws {
         guard let bytes = try store.records.read({ try $0.mark(HistoryGaps.mark) }) else { return }
         do {

@@ -7,7 +7,10 @@ internal import MeshRules
 package import MeshTrust
 internal import Synchronization
 
-/// Plans, stores and reapplies revocations.
+/// Plans, stores and reapplies the revocations of servers.
+///
+/// A revocation cuts off each of the server's logs at a sequence number. It also names inventories,
+/// which are lists of the commits that remain valid.
 package struct Revocations: Sendable {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -130,7 +133,7 @@ package struct Revocations: Sendable {
         try store.list(scope, prefix: [], after: nil, limit: .max).flatMap(\.versions)
     }
 
-    /// Where a revocation would cut off each log of a node, with the log's frontier. See `CutPlan`.
+    /// Where a revocation would cut off each log of a node, with the log's frontier.
     package func planCutoffs(
         of node: NodeID, before since: UInt64?
     ) throws -> [(cut: Revocation.Cut, frontier: UInt64)] {

@@ -7,7 +7,11 @@ package import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// Holds the `RightsDirectory` that transactions use, and stores releases and handovers.
+/// Tracks which servers may use the rights to decrement bounded counters.
+///
+/// It holds the `RightsDirectory` for transactions, and stores the records that change it:
+/// releases, which give an absent server's rights to another, and handovers between running
+/// servers.
 package struct RightsRegistry: Sendable {
     private static let commonPrefix: String = "rights-"
     private static let prefix: String = "rights-released/"
@@ -61,7 +65,7 @@ package struct RightsRegistry: Sendable {
 
     // MARK: Catching up
 
-    /// What a turn of anti-entropy shows about the counters; nil unless the session asks.
+    /// Which counter scopes an anti-entropy message shows to be in sync; nil unless requested.
     package func compare(_ agreement: ScopeAgreement?, of session: SyncSession) throws
         -> CounterComparison?
     {
@@ -82,7 +86,7 @@ package struct RightsRegistry: Sendable {
         var comparison = CounterComparison(
             counters: counters, basis: basis, complete: equalBasis.union(try equal(among: counters))
         )
-        // A rebuild leaves holes in logs, which no stream of their ends fills.
+        // A rebuild leaves holes in logs, which streaming their tails does not fill.
         let holes: MissingRecords? = store.recovery.withLock { $0 }?.missing
         comparison.streamed = counters.union([scope]).filter {
             agreement.covers($0) && holes?.mayAffect($0) != true
@@ -98,7 +102,7 @@ package struct RightsRegistry: Sendable {
         if isRestored { store.observers.rightsReleased(.restored) }
     }
 
-    /// Ends every wait for sales, at an operator's request.
+    /// Stops waiting for possibly missing decrements, at an operator's request.
     package func resume() throws {
         confirm(nil)
         publish(.inherited(directory.predecessors))
@@ -183,7 +187,7 @@ package struct RightsRegistry: Sendable {
         if isTouched { store.attempt("read the releases of counter rights", load) }
     }
 
-    /// A release that is concurrent with its end counts, so that all servers agree without clocks.
+    /// A release wins over a concurrent deletion of it, so that all servers agree without clocks.
     package func load() throws {
         let prefix: [UInt8] = Array(Self.commonPrefix.utf8)
         let versions: [HeldVersion] = try store.records.read { snapshot in

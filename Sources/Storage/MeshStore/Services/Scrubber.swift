@@ -6,13 +6,13 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 
-/// What a part of a scrub has done.
+/// The result of one step of a scrub.
 package struct ScrubStep: Sendable {
-    /// Where to go on; the beginning where all was walked.
+    /// The next cursor, which is `.beginning` after a complete pass.
     package let next: ScrubCursor
-    /// How many bytes were read, to keep to a rate.
+    /// The bytes that were read, for rate limiting.
     package let byteCount: Int
-    /// How many things were found rotten.
+    /// The number of corrupt items.
     package let found: Int
 }
 
@@ -20,7 +20,7 @@ package struct ScrubStep: Sendable {
 package struct Scrubber: Sendable {
     let store: StoreReader
 
-    /// Where the last process stopped to scrub.
+    /// Where the last process stopped scrubbing.
     package var savedCursor: ScrubCursor {
         let notes = store.attempt("read the scrub cursor") { try store.notes.all(.scrub) }
         guard let bytes = notes?.first?.value else { return .beginning }
@@ -29,7 +29,7 @@ package struct Scrubber: Sendable {
         return numbers.count == 3 ? ScrubCursor(numbers: numbers) : .beginning
     }
 
-    /// Keeps where a scrub has come to; where it can't be kept, the next one begins anew.
+    /// Persists the cursor. If that fails, the next process only repeats some work.
     package func save(_ cursor: ScrubCursor) {
         var writer = WireWriter()
         for number in cursor.numbers { writer.u64(number) }
@@ -38,11 +38,9 @@ package struct Scrubber: Sendable {
         }
     }
 
-    /// Walks the next commits: what the store derives from them, the header's signature, the rows,
-    /// their hashes, and the root that they and the proof must lead to.
+    /// Verifies the next commits: their derived data, signatures, row hashes and Merkle roots.
     ///
-    /// A commit whose row has rotted is noted as it is read. What is found is taken out and fetched
-    /// again; nothing else goes with it.
+    /// Only the corrupt items are removed, and they are then fetched from peers again.
     package func step(after cursor: ScrubCursor, limit: Int = 64) throws -> ScrubStep {
         if cursor == .beginning { store.certificates.repairCopies() }
         let mesh = store.identity.root.meshID
@@ -83,7 +81,7 @@ package struct Scrubber: Sendable {
                 faults.insert(.record(log, sequence))
             }
         }
-        // All rows match their own hashes: what leads elsewhere is the commit's proof.
+        // Every row matches its hash, so a wrong root means that the Merkle proof is corrupt.
         if faults.isEmpty, held.proof.root(present: present) != held.header.root {
             faults.insert(.commit(log, held.header.range))
         }

@@ -11,8 +11,8 @@ import Testing
 
 private let prices = Scope("prices@site/s1")!
 
-/// What is not held any more of one of two commits in one place.
-@Suite struct `A commit in the place of one that is gone` {
+/// In a fork, an author signs two commits with overlapping sequence numbers. The lower hash wins.
+@Suite struct `A fork of which one commit is no longer stored` {
     private let mesh: TestMesh
     private let centre: Store
 
@@ -28,7 +28,7 @@ private let prices = Scope("prices@site/s1")!
     }
 
     @Test(arguments: [1, 2])
-    func `takes no write from this server where its own has rotted`(place: UInt64) async throws {
+    func `does not cost a server the records of its own lost commit`(place: UInt64) async throws {
         let identity = mesh.identity("till")
         var till = try await filled(identity)
         try await till.put(prices, "a", "only here")
@@ -41,7 +41,7 @@ private let prices = Scope("prices@site/s1")!
         )
         till = try mesh.store(identity, memory: memory)
         let copy = PeerWriter(identity, life: memory.life.value)
-        // Which of the two stands is decided by their hashes.
+        // The hashes decide the fork, so try several rivals.
         for draw in 0..<4 {
             let record = try copy.record("x", "from a copy \(draw)")
             _ = try await till.take(
@@ -53,7 +53,7 @@ private let prices = Scope("prices@site/s1")!
         for key in ["a", "b"] { #expect(try centre.values(prices, key) == ["only here"]) }
     }
 
-    @Test func `stands where the end of a log outdid it, and its records were let go`()
+    @Test func `converges although the losing commit ended the log and was trimmed`()
         async throws
     {
         let (liar, reader) = (
@@ -82,7 +82,7 @@ private let prices = Scope("prices@site/s1")!
         let newer = try ["k", "l"].map { try reader.record($0, "newer", seen: [liar.dot(9)]) }
         _ = try await stores[0].take(reader.message(prices, newer))
         _ = try await stores[1].take(liar.run([middle], after: 6))
-        // Room was needed: what was superseded went.
+        // Delete the superseded rows, as trimming would.
         stores[0].close()
         try mesh.rot(identities[0], "DELETE FROM batch WHERE first = 8")
         try mesh.rot(identities[0], "DELETE FROM record WHERE sequence IN (8, 9)")

@@ -17,7 +17,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 private let menu = Scope("menu@all")!
 private let prices = Scope("prices@site/s1")!
 
-@Suite struct `Damage` {
+@Suite struct `Repair of corrupt rows` {
     private let mesh: TestMesh
     private let centre: Store
     private let identity: DataDirectory.Identity
@@ -28,18 +28,19 @@ private let prices = Scope("prices@site/s1")!
         identity = mesh.identity("site")
     }
 
-    /// The site's server, once it has what the centre has.
+    /// Opens the site's store and syncs it with the centre.
     private func filled() async throws -> Store {
         let store = try mesh.store(identity)
         #expect(try await store.reconcile(with: centre) != nil)
         return store
     }
 
-    @Test func `is found by the scrub, not sent on, and fetched again`() async throws {
+    @Test func `the scrubber removes a corrupt record, and a peer supplies it again`() async throws
+    {
         for index in 0..<20 { try await centre.put(menu, "k\(index)", "value \(index)") }
         let store = try await filled()
         store.close()
-        // A bit flips on disk, under SQLite's nose.
+        // Alter the bytes in a way that SQLite cannot detect.
         try mesh.rot(
             identity,
             "UPDATE record SET bytes = CAST(replace(bytes, 'value 7', 'VALUE 7') AS BLOB) WHERE key='k7'"
@@ -55,9 +56,8 @@ private let prices = Scope("prices@site/s1")!
         #expect(try opened.root(of: menu) == centre.root(of: menu))
     }
 
-    /// A record that is gone tells nobody which key it had.
-    @Test func `of which only the place is left has followers of the feed begin anew`() async throws
-    {
+    /// The key of a lost row is unknown, so the feed cannot report its removal.
+    @Test func `a lost row starts a new feed epoch`() async throws {
         try await centre.put(menu, "k", "v")
         let store = try await filled()
         store.close()
@@ -69,7 +69,8 @@ private let prices = Scope("prices@site/s1")!
     }
 
     @Test(arguments: ["sum = sum + 1", "sum = 0, id = zeroblob(32)", "id = zeroblob(32)"])
-    func `of a sum or a name hides no value, so that a write has seen it`(what: String) async throws
+    func `a value with a corrupt checksum or hash can be read and overwritten`(what: String)
+        async throws
     {
         let store = try await filled()
         try await store.put(prices, "k", "v")
@@ -90,7 +91,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(try opened.reader.damageCount() == 0)
     }
 
-    @Test func `in a digest sends nothing for ever: what rotted is computed anew`() async throws {
+    @Test func `corrupt digests are recomputed, so anti-entropy converges`() async throws {
         let writes = try (0..<900).map { Write(.put, try RecordKey("k/\($0)"), body: [7]) }
         _ = try await centre.writer.write(WriteRequest(scope: menu, writes: writes))
         let store = try await filled()
@@ -99,7 +100,7 @@ private let prices = Scope("prices@site/s1")!
         try mesh.rot(identity, "UPDATE node SET hash = zeroblob(31) || x'07' WHERE place = 3")
         try mesh.rot(identity, "UPDATE node SET hash = zeroblob(31) || x'07' WHERE level = 1")
         let opened = try mesh.store(identity)
-        // A write makes the levels above be computed from what is stored.
+        // A write recomputes the upper tree levels from the stored, corrupt nodes.
         try await centre.put(menu, "k/5", "again")
         #expect(try await opened.reconcile(with: centre) != nil)
         #expect(try opened.root(of: menu) == centre.root(of: menu))
@@ -107,7 +108,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(try await opened.reconcile(with: centre)?.rounds == 1)
     }
 
-    @Test func `in a certificate ends with the next peer that shows it`() async throws {
+    @Test func `a corrupt certificate is replaced when a peer presents it`() async throws {
         var store = try await filled()
         store.close()
         try mesh.rot(identity, "UPDATE certificate SET bytes = zeroblob(40)")
@@ -123,7 +124,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(try store.text(menu, "k") == "v")
     }
 
-    @Test func `in a certificate of a server that is gone is mended from the copy of it`()
+    @Test func `the scrubber restores a corrupt certificate from its local copy`()
         async throws
     {
         var store = try await filled()
@@ -137,7 +138,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(try store.reader.certificates.all(of: gone.node) == [gone])
     }
 
-    @Test func `of a commit that nobody else has yet is mended from the end of its log`()
+    @Test func `a lost unreplicated commit is restored from the head of its log`()
         async throws
     {
         let store = try await filled()
@@ -147,7 +148,7 @@ private let prices = Scope("prices@site/s1")!
             identity,
             "DELETE FROM batch WHERE scope = (SELECT id FROM scope WHERE name = 'prices@site/s1')")
         let opened = try mesh.store(identity)
-        // A read finds that no commit holds it; the scrub finds that the end of the log does.
+        // The record is still readable, and the scrubber finds its header in the log's head.
         #expect(try opened.text(prices, "a") == "only here")
         try opened.scrubAll()
         #expect(try opened.reader.damageCount() == 0)
@@ -155,13 +156,13 @@ private let prices = Scope("prices@site/s1")!
         #expect(try centre.text(prices, "a") == "only here")
     }
 
-    @Test func `of a commit that nobody else has yet is mended by signing it again`()
+    @Test func `corrupt unreplicated commits are signed again by their author`()
         async throws
     {
         let store = try await filled()
         for index in 1...6 { try await store.put(prices, "k\(index)", "only here \(index)") }
         store.close()
-        // The first commit, of which a copy is kept, and two side by side between two others.
+        // Corrupt the first commit, which has a stored copy, and two adjacent ones in the middle.
         try mesh.rot(
             identity,
             """
@@ -179,7 +180,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(try opened.root(of: prices) == centre.root(of: prices))
     }
 
-    /// The index by places loses its entry for a key's record, which stays in the table.
+    /// Removes a record from the index `record_dot`, but leaves it in the table.
     private func losePlace(of key: String) throws {
         try mesh.rot(
             identity,
@@ -198,7 +199,7 @@ private let prices = Scope("prices@site/s1")!
     }
 
     @Test(arguments: [true, false])
-    func `of an index leads to a rebuild that keeps unreplicated records`(byScrub: Bool)
+    func `a corrupt index causes a rebuild that keeps unreplicated records`(byScrub: Bool)
         async throws
     {
         let store = try await filled()
@@ -222,7 +223,7 @@ private let prices = Scope("prices@site/s1")!
         }
     }
 
-    @Test func `in the first commit of a log does not keep the rest from those who come later`()
+    @Test func `a log with a corrupt first commit still replicates to a new server`()
         async throws
     {
         for index in 1...3 { try await centre.put(menu, "k\(index)", "v\(index)") }
@@ -232,7 +233,7 @@ private let prices = Scope("prices@site/s1")!
         try mesh.rot(identity, "UPDATE batch SET header = zeroblob(40) WHERE first = 1")
         let opened = try mesh.store(identity)
         try opened.scrubAll()
-        // The one that wrote it all is lost; only what has rotted holds its logs.
+        // The new server syncs only with the corrupt replica, as if the author were lost.
         let late = try mesh.store(mesh.identity("late", site: "s2"))
         for one in try opened.reader.certificates.all() { try late.reader.certificates.add(one) }
         for _ in 0..<3 { _ = try await late.reconcile(with: opened) }
@@ -240,8 +241,7 @@ private let prices = Scope("prices@site/s1")!
         for index in 2...3 { #expect(try late.text(menu, "k\(index)") == "v\(index)") }
     }
 
-    @Test func `of one commit in a long log keeps none of those after it from others`() async throws
-    {
+    @Test func `the commits after a corrupt one are still streamed`() async throws {
         let store = try await filled()
         let writer = PeerWriter(mesh.identity("till"))
         try store.reader.certificates.add(writer.identity.certificate)
@@ -269,7 +269,7 @@ private let prices = Scope("prices@site/s1")!
     }
 
     @Test(arguments: [true, false])
-    func `at the author replaces nothing elsewhere that no app can have read`(inOldLife: Bool)
+    func `a write does not supersede a version that corruption hid from it`(inOldLife: Bool)
         async throws
     {
         var store = try await filled()
@@ -292,14 +292,14 @@ private let prices = Scope("prices@site/s1")!
     @Test(arguments: [
         "UPDATE record SET id = zeroblob(32), bytes = zeroblob(30)", "DELETE FROM record",
     ])
-    func `of neighbours that nobody else has yet keeps nothing else of their commit from others`(
+    func `the rest of an unreplicated commit replicates after adjacent rows are lost`(
         what: String
     ) async throws {
         let store = try await filled()
         let writes = try (10..<50).map { Write(.put, try RecordKey("k\($0)"), body: [7]) }
         _ = try await store.writer.write(WriteRequest(scope: prices, writes: writes))
         store.close()
-        // As many as stand in one page of the disk.
+        // This is about one disk page of records.
         try mesh.rot(identity, "\(what) WHERE key BETWEEN 'k20' AND 'k39'")
         let opened = try mesh.store(identity)
         try opened.scrubAll()
@@ -308,7 +308,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(try centre.root(of: prices) == opened.root(of: prices))
     }
 
-    @Test func `beside a record that proves itself is mended where it is`() async throws {
+    @Test func `the corrupt hash of an intact record is repaired locally`() async throws {
         let writes = try (0..<20).map { Write(.put, try RecordKey("k\($0)"), body: [7]) }
         _ = try await centre.writer.write(WriteRequest(scope: menu, writes: writes))
         let root = try centre.root(of: menu)
@@ -325,7 +325,7 @@ private let prices = Scope("prices@site/s1")!
         "root SET root = zeroblob(32)", "log SET head = zeroblob(32)",
         "record SET id = zeroblob(32) WHERE gone IS NOT NULL",
     ])
-    func `of a log's root, its end or a superseded name keeps nothing from a newcomer`(what: String)
+    func `a corrupt log root, head or superseded hash does not block replication`(what: String)
         async throws
     {
         let store = try await filled()
@@ -343,7 +343,7 @@ private let prices = Scope("prices@site/s1")!
     }
 
     @Test(arguments: ["merge = 2", "merge = 9", "merge = 2, sum = 0"])
-    func `of a merge kind is mended from the policy that the commit names`(what: String)
+    func `a corrupt merge kind is restored from the commit's policy`(what: String)
         async throws
     {
         let store = try await filled()

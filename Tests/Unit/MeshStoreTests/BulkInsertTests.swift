@@ -7,8 +7,10 @@ import MeshStore
 import MeshTesting
 import Testing
 
-@Suite struct `Records that share a statement` {
-    @Test func `are all stored though a rotten row claims the place of one`() async throws {
+@Suite struct `A multi-row insert` {
+    @Test func `stores every record although a corrupt row has the same sequence number`()
+        async throws
+    {
         let mesh = try TestMesh()
         let (store, menu) = (try await mesh.centre(["menu": .menu]), Scope("menu@all")!)
         try await store.put(menu, "first", "1")

@@ -3,13 +3,13 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// Keys of other servers' sealed records, kept for the day that they start.
+/// Holds other servers' storage encryption keys in escrow. They request them when they start.
 ///
-/// Where this server's own records are sealed these keys are too: whoever carries off all servers
-/// of a site opens none.
+/// If this server's records are encrypted, so are these keys. A thief who takes all servers of a
+/// site can therefore decrypt none of them.
 package struct Deposits: Sendable {
-    /// Most keys of one server, which has one for as long as it is that server. Where more come,
-    /// the first stay: whoever has a copy of its disk pushes out none of them.
+    /// A server normally has one key. Beyond this limit only the newest key is replaced, so an
+    /// attacker with a copy of the server's disk cannot evict the real one.
     package static let perNodeMax = 4
 
     private let notes: any NoteStore
@@ -17,10 +17,9 @@ package struct Deposits: Sendable {
 
     init(_ notes: any NoteStore, _ seal: StorageSeal?) { (self.notes, self.seal) = (notes, seal) }
 
-    /// Keeps a key on disk.
     package func keep(_ key: Bytes32, of node: NodeID) throws {
         let name = StorageSeal.name(of: key)
-        // One that has rotted is written anew.
+        // A corrupt copy does not match, so it is rewritten.
         if try self.key(name, of: node) == key { return }
         let held = try notes.all(.deposit, of: node.array)
             .filter { $0.name != node.array + name.array }
@@ -34,17 +33,16 @@ package struct Deposits: Sendable {
         }
     }
 
-    /// Whether any key is kept for a server.
     package func isKept(for node: NodeID) throws -> Bool {
         try !notes.all(.deposit, of: node.array).isEmpty
     }
 
-    /// The servers for which keys are kept.
+    /// The servers that have a key in escrow here.
     package func wards() throws -> Set<NodeID> {
         Set(try notes.all(.deposit).compactMap { NodeID(Array($0.name.prefix(32))) })
     }
 
-    /// The intact keys that are kept for a server, the earliest first.
+    /// A server's intact keys, the oldest first.
     package func keys(of node: NodeID) throws -> [Bytes32] {
         let held = try notes.all(.deposit, of: node.array)
         return try held.sorted { Self.order($0.value) < Self.order($1.value) }.compactMap { note in
@@ -52,7 +50,7 @@ package struct Deposits: Sendable {
         }
     }
 
-    /// The key of a name that is kept for a server; nil if there is none, or it has rotted.
+    /// A server's key with the given hash; nil if it is absent or corrupt.
     package func key(_ name: Digest, of node: NodeID) throws -> Bytes32? {
         guard let value = try notes.all(.deposit, of: node.array + name.array).first?.value else {
             return nil

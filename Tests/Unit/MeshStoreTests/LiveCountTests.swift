@@ -23,7 +23,7 @@ private let prices = Scope("prices@site/s1")!
         store.close()
     }
 
-    /// Opens the store after its file was changed, and counts.
+    /// Runs SQL on the closed database, reopens the store, and returns its count of live records.
     private func counted(after sql: String, write: Bool = false) async throws -> Int {
         try mesh.rot(identity, sql)
         let store = try mesh.store(identity)
@@ -32,11 +32,11 @@ private let prices = Scope("prices@site/s1")!
         return try store.reader.liveCount(in: prices)
     }
 
-    @Test func `is read, and not counted again by each who asks`() async throws {
+    @Test func `is read from a stored total, not recounted`() async throws {
         #expect(try await counted(after: "DELETE FROM record WHERE key = 'k7'") == 20)
     }
 
-    @Test func `is right where its row has rotted, and written anew with the next change`()
+    @Test func `is recounted if the total is corrupt, and stored by the next write`()
         async throws
     {
         let rot = "UPDATE meta SET value = zeroblob(16) WHERE name LIKE 'live %'"
@@ -44,17 +44,17 @@ private let prices = Scope("prices@site/s1")!
         #expect(try await counted(after: rot, write: true) == 21)
         #expect(
             try await counted(after: "DELETE FROM record WHERE key = 'k7'") == 21,
-            "the row is there again")
+            "the stored total is used again")
     }
 
-    @Test func `is right where its row is lost`() async throws {
+    @Test func `is recounted if the total is lost`() async throws {
         #expect(try await counted(after: "DELETE FROM meta WHERE name LIKE 'live %'") == 20)
     }
 
-    @Test func `counts a record once that comes to a place which a rotten row claims`()
+    @Test func `is unchanged when a new record replaces a corrupt row with its dot`()
         async throws
     {
-        // The row of one record says that it stands where the next one will: first of a new life.
+        // Give a row the dot of the next write: sequence number 1 of the next author.
         let count = try await counted(
             after: """
                 UPDATE record SET author = (SELECT max(id) + 1 FROM author), sequence = 1

@@ -1,34 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a note is about.
+/// The categories of a `NoteStore`. The raw values are stored on disk.
 package enum NoteKind: String, CaseIterable, Sendable {
-    /// Where a node was last met.
+    /// A node's last known address.
     case address
-    /// The words with which a node left.
+    /// A node's leave message.
     case departure
-    /// The node that was the first to be seen with a ticket.
+    /// The first node that was seen to use an enrolment ticket.
     case ticket
-    /// How far the scrub has come.
+    /// The scrubber's cursor.
     case scrub
     /// When the last backup was completed, and since when one is expected.
     case backup
-    /// Since when channels have waited for `content.hours`.
+    /// Since when the downloads of content channels have waited for `content.hours`.
     case download
-    /// What a node said last of itself.
+    /// A node's latest status report.
     case report
-    /// A certificate, by its hash: once more beside the records.
+    /// A redundant copy of a certificate, by its hash.
     case certificate
-    /// The key of another server's sealed records, by that server and the key's name.
+    /// Another server's escrowed storage key, by that server and the key's hash.
     case deposit
     /// How far the centre has confirmed a log of this site.
     case delivered
     /// The identity files that change after a join, for a standby.
     case identity
-    /// A permanent record, by its hash.
+    /// A `PermanentRecord`, by its hash.
     case permanent
     /// The timers of keys that expire. There may be too many for `NoteStore.all(_:)`.
     case expiry
-    /// Which copy of the database is known to lack no sales.
+    /// Which copy of the database is known to have all decrements of bounded counters.
     case copy
 }
 

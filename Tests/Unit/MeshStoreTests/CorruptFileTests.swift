@@ -14,12 +14,11 @@ import Testing
 
 private let all: [String: NamespacePolicy] = ["menu": .menu]
 
-@Suite struct `A rotten file` {
+@Suite struct `A database file` {
     private let menu = Scope("menu@all")!
     private let mesh: TestMesh
     private let centre: Store
     private let identity: DataDirectory.Identity
-    /// The file as it was before anything rotted.
     private let whole: Data
     private var path: String { mesh.path(identity) }
 
@@ -39,7 +38,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu]
         whole = try Data(contentsOf: URL(fileURLWithPath: mesh.path(identity)))
     }
 
-    /// Flips bits, lets a process find it, and fetches what is lacking.
+    /// Flips bits in the file, reopens and scrubs it, and expects a sync to restore every record.
     private func expectHealing(_ offset: Int, bit: UInt8) async throws {
         var rotten = whole
         rotten[offset] ^= bit
@@ -56,14 +55,14 @@ private let all: [String: NamespacePolicy] = ["menu": .menu]
         #expect(try store.reader.liveCount(in: menu) == 41, "bit at \(offset)")
     }
 
-    @Test func `shows a record whatever copy of its key rots`() async throws {
+    @Test func `recovers a record whichever copy of its key is corrupt`() async throws {
         var offsets: [Int] = []
         var place = whole.startIndex
         while let found = whole.range(of: Data("needle".utf8), in: place..<whole.endIndex) {
             offsets.append(found.lowerBound + 2)
             place = found.upperBound
         }
-        // In the record, in the column beside it, in the index.
+        // The key is in the encoded record, in its own column and in the index.
         #expect(offsets.count >= 3)
         for offset in offsets { try await expectHealing(offset, bit: 3) }
     }
@@ -76,7 +75,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu]
         }
     }
 
-    @Test func `of which a part is read after it was closed gives an error`() async throws {
+    @Test func `throws on every access after it is closed`() async throws {
         centre.close()
         #expect(throws: StoreError.self) { try centre.reader.peers.addresses() }
         #expect(throws: StoreError.self) { try centre.text(menu, "needle") }
@@ -85,56 +84,5 @@ private let all: [String: NamespacePolicy] = ["menu": .menu]
             try centre.reader.certificates.add(identity.certificate)
         }
         #expect(throws: StoreError.self) { try centre.scrubAll() }
-    }
-}
-
-@Suite struct `A data directory` {
-    private func ticket(_ mesh: TestMesh) -> TicketFile {
-        let key = TestMesh.key(5, 5)
-        let ticket = Ticket(
-            key: key.publicKey.id, serial: [UInt8](repeating: 1, count: 16), site: "s1", node: "n",
-            isCentral: false, groups: [], grants: Grant.edge(site: "s1", groups: []))
-        return TicketFile(
-            root: mesh.root, enrol: mesh.enrol, secrets: MeshSecrets(mesh.secret),
-            ticketSeed: key.seed,
-            ticket: ticket, seeds: [])
-    }
-
-    @Test func `joins once and reads its identity back`() throws {
-        let mesh = try TestMesh()
-        let directory = DataDirectory(mesh.directory + "/d")
-        let certificate = try directory.join(ticket(mesh))
-        #expect(try directory.identity().certificate == certificate)
-        #expect(throws: DirectoryError.self) { try directory.join(ticket(mesh)) }
-    }
-
-    @Test func `with a key that others may read is refused`() throws {
-        let mesh = try TestMesh()
-        let directory = DataDirectory(mesh.directory + "/d")
-        _ = try directory.join(ticket(mesh))
-        chmod(mesh.directory + "/d/node.key", 0o644)
-        #expect(throws: DirectoryError.self) { try directory.identity() }
-    }
-
-    @Test func `whose key is missing never gets another identity in silence`() throws {
-        let mesh = try TestMesh()
-        let directory = DataDirectory(mesh.directory + "/d")
-        _ = try directory.join(ticket(mesh))
-        try FileManager.default.removeItem(atPath: mesh.directory + "/d/node.key")
-        #expect(throws: DirectoryError.self) { try directory.identity() }
-        #expect(throws: DirectoryError.self) { try directory.join(ticket(mesh)) }
-    }
-
-    @Test func `is used by one process, whose number a second is told`() throws {
-        let mesh = try TestMesh()
-        let directory = DataDirectory(mesh.directory)
-        let lock = try directory.lock()
-        #expect(throws: DirectoryError.inUse(pid: "\(getpid())")) { try directory.lock() }
-        withExtendedLifetime(lock) {}
-    }
-
-    @Test(.enabled(if: FileManager.default.fileExists(atPath: "/dev/shm")))
-    func `in memory is refused`() throws {
-        #expect(throws: DirectoryError.self) { try DataDirectory("/dev/shm").checkFileSystem() }
     }
 }

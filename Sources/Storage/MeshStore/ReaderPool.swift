@@ -3,11 +3,11 @@
 internal import Dispatch
 internal import Synchronization
 
-/// A few threads that may wait for a database.
+/// A small thread pool for blocking database reads.
 ///
 /// A task that reads prefers this executor (SE-0417). A slow disk then holds up neither an event
-/// loop nor Swift's shared pool, on which links are dialled. A task has at most one job waiting,
-/// so the limits of connections and feeds bound the queue.
+/// loop nor Swift's shared pool, on which links are dialled. A task has at most one job waiting, so
+/// the limits of connections and feeds bound the queue.
 package final class Readers: TaskExecutor {
     private struct State {
         var jobs: ArraySlice<UnownedJob> = []
@@ -25,7 +25,7 @@ package final class Readers: TaskExecutor {
     private let count: Int
     private let state: Mutex<State>
 
-    /// - Parameter count: how many reads go on at once.
+    /// - Parameter count: the number of concurrent reads.
     package init(count: Int) {
         self.count = count
         state = Mutex(State(limit: count))

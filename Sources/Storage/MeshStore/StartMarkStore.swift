@@ -6,20 +6,22 @@ internal import MeshCore
 internal import MeshCrypto
 package import MeshRules
 
-/// Memory of the machine that outlives a process, and goes with the machine's power.
+/// Keeps a `StartMark` in memory that outlives a process but not a reboot.
+///
+/// The mark records how far the last process wrote. If the database matches it, no write was lost,
+/// and the next process can append to the same logs.
 package protocol MachineMemory: Sendable {
-    /// What the last process left; nil if nothing can be read.
+    /// The last process's mark; nil if it is absent or unreadable.
     func read() -> StartMark?
-    /// Leaves a mark in the place of the last one.
     func write(_ mark: StartMark)
-    /// The process ends: the next one may read.
+    /// Releases the mark to the next process.
     func leave()
 }
 
-/// The folder that a service manager keeps in memory for a service (systemd's `RuntimeDirectory`).
+/// Keeps the mark in a tmpfs directory, such as systemd's `RuntimeDirectory`.
 ///
-/// Whoever could write there could have this server write places twice, so it has to be its own. No
-/// second process has it at the same time: two copies of one disk would both go on.
+/// A forged mark could make this server reuse sequence numbers, so no other user may write there.
+/// The file is locked, or two processes on copies of one disk would both continue the same logs.
 package final class RuntimeFolder: MachineMemory {
     private static let epochByteCount = 8
     private static let sumByteCount = 8
@@ -27,10 +29,9 @@ package final class RuntimeFolder: MachineMemory {
 
     private let descriptor: Int32
 
-    /// Opens the folder's mark, or makes one.
+    /// Opens or creates the mark's file.
     ///
-    /// - Returns: nil where the folder is not in memory, others could write to it, or another
-    ///   process has it.
+    /// - Returns: nil if the directory is not on tmpfs, is writable by others, or is in use.
     package init?(_ path: String) {
         var folder = stat()
         guard lstat(path, &folder) == 0, Self.isOwn(folder, S_IFDIR),
@@ -68,7 +69,7 @@ package final class RuntimeFolder: MachineMemory {
 
     package func write(_ mark: StartMark) {
         let bytes = Self.encoded(mark)
-        // An earlier mark would say that a disk is whole that has lost something since.
+        // A stale mark would match a database that has lost its latest writes.
         if pwrite(descriptor, bytes, bytes.count, 0) != bytes.count { _ = ftruncate(descriptor, 0) }
     }
 

@@ -7,18 +7,15 @@ package import MeshRules
 package import MeshTrust
 internal import Synchronization
 
-/// One change of the feed.
+/// One entry of the change feed, with the current state of its key.
 package struct StoredChange: Sendable {
-    /// The scope.
     package let scope: Scope
-    /// The key.
     package let key: RecordKey
-    /// The version that came to live; nil where versions went and none came, so that the key is to
-    /// be looked at anew.
+    /// The version that became live; nil if versions were only removed, in which case the consumer
+    /// must read the key again.
     package let version: StoredVersion?
-    /// Where the feed tells of it.
     package let position: FeedPosition
-    /// What stands of the key now; nil if nothing does, or where that was not asked for.
+    /// Nil if the key has no live versions, or if its state was not requested.
     package let state: KeyState?
     /// `PagedFeed` sets this if retention or an erasure has removed all records of the key.
     package var removal: Removal?
@@ -39,7 +36,7 @@ extension RecordSnapshot {
         let last = after?.utf8 ?? []
         var start = prefix.lexicographicallyPrecedes(last) ? last : prefix
         var including = start != last
-        // The parts of files sort before nearly all other keys, and are too large to read in vain.
+        // File chunks sort before nearly all other keys and are large, so skip them unread.
         var isAtParts: Bool = try hasFileParts(in: scope, from: start)
         while states.count < limit {
             if isAtParts { (start, including, isAtParts) = (FilePart.end, true, false) }
@@ -102,7 +99,7 @@ extension RecordSnapshot {
         return (page.filter { !FilePart.isPart($0.parts.key) }, page.last?.position ?? position)
     }
 
-    /// Looks each key up for itself, as a store may that has no better way.
+    /// The default implementation looks up each key separately.
     package func states(
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
     ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])] {
@@ -114,7 +111,7 @@ extension RecordSnapshot {
         }
     }
 
-    /// Skips nothing, which is correct and slow behind many tombstones.
+    /// The default implementation skips nothing, which is slow if there are many tombstones.
     package func statesSkippingTombstones(
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
     ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])] {
@@ -122,21 +119,19 @@ extension RecordSnapshot {
     }
 }
 
-/// What one transaction added to the feed.
+/// The range of the change feed that one transaction has added.
 package struct FeedNews: Sendable {
-    /// The feed's end before it.
     package let after: FeedPosition
-    /// The feed's end now.
     package let through: FeedPosition
     /// Covers every entry between the two positions.
     package let touched: TouchedKeys
 
-    /// Whether anything of the mesh's own namespaces has changed.
+    /// Whether a system namespace has changed.
     package var touchesMesh: Bool { touched.touchesMesh }
 }
 
 extension StoreReader {
-    /// Reads a consistent snapshot; what it finds rotten is taken out and fetched again.
+    /// Reads a consistent snapshot. Corrupt rows that it finds are removed and fetched again.
     package func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
         try CacheOnly.willBlock()
         assert(observers.mayWait(), "an event loop must not read the database")
@@ -151,21 +146,19 @@ extension StoreReader {
     package func read<T>(allOf scope: Scope, _ body: (any RecordSnapshot) throws -> T) throws -> T {
         try repairs.requireComplete(scope)
         let result = try read(body)
-        // This read may have found the damage.
+        // This read may itself have found corruption.
         try repairs.requireComplete(scope)
         return result
     }
 
-    /// Runs a comparison of digests on one snapshot.
+    /// Reads a snapshot whose anti-entropy digests are up to date.
     package func consult<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
         try CacheOnly.willBlock()
         assert(observers.mayWait(), "an event loop must not read the database")
         return try records.consult(body)
     }
 
-    /// The state of a key; nil if nothing is known of it.
-    ///
-    /// What is asked for again and again, as a menu board does, is remembered until it changes.
+    /// The state of a key; nil if it has no live versions. It is cached until the key changes.
     package func get(_ key: RecordKey, in scope: Scope) throws -> KeyState? {
         let name = KeyName(scope: scope, key: key)
         let entry = caches.keys.lookUp(key, in: scope)
@@ -205,7 +198,7 @@ extension StoreReader {
         }
     }
 
-    /// Keys of which anything lives, deletions among them, in key order.
+    /// Keys that have live versions, including tombstones, in key order.
     package func states(
         _ scope: Scope, after: RecordKey?, limit: Int
     ) throws -> [KeyState] {
@@ -216,13 +209,14 @@ extension StoreReader {
         }
     }
 
-    /// Keys of a scope whose values contradict each other, in key order, after `after`.
+    /// Keys of a scope that have conflicting values, in key order, after `after`.
+    ///
+    /// One call examines a bounded number of keys, so a page may be empty before the end.
     ///
     /// - Parameters:
     ///   - includesLogs: whether log keys with several entries count too.
     ///   - isLast: sees each key of the result, and ends it early by returning true.
-    /// - Returns: some of them, and after which key to go on; nil where there are no more. One look
-    ///   passes so many keys, whether it finds any or not, and never all of a large scope.
+    /// - Returns: a page, and the next call's `after`, which is nil at the end.
     package func conflicts(
         in scope: Scope, after: RecordKey?, limit: Int, includesLogs: Bool = false,
         isLast: (KeyState) -> Bool = { _ in false }
@@ -247,40 +241,38 @@ extension StoreReader {
         }
     }
 
-    /// What changed after a position of the feed, in order. It omits the parts of files, so an
-    /// empty page can advance the position.
+    /// The changes after a feed position, in order. It omits the parts of files, so an empty page
+    /// can advance the position.
     ///
-    /// - Parameter showsState: of which scopes the present state of each key is looked up too, in
-    ///   the same snapshot: a page of changes is one read, not one for each change.
+    /// - Parameter showsState: selects the scopes for which each key's current state is loaded too,
+    ///   from the same snapshot.
     package func changes(
         after position: FeedPosition, limit: Int, showsState: (Scope) -> Bool = { _ in false }
     ) throws -> (changes: [StoredChange], position: FeedPosition) {
         try read { try $0.changes(after: position, limit: limit, showsState: showsState) }
     }
 
-    /// Where a follower goes on that has come to a position of an epoch; nil where it must list
-    /// anew.
+    /// The position at which a consumer's cursor resumes; nil if it must list the records again.
     package func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
         purging.hasOutrun(position) ? nil : try read { try $0.resume(position, of: epoch) }
     }
 
-    /// The scopes that hold anything here.
     package func scopes() throws -> [Scope] { try read { try $0.scopes() } }
 
-    /// How many records live in a scope, deletions among them.
+    /// The number of live records in a scope, including tombstones.
     package func liveCount(in scope: Scope) throws -> Int {
         try read { try $0.liveCount(in: scope) }
     }
 
-    /// How many records of each scope are known, those that were superseded among them.
+    /// The number of known records in each scope, including superseded ones.
     package func knownCounts() throws -> [Scope: UInt64] {
         try caches.counts.counts { try read { try $0.knownCounts() } }
     }
 
-    /// Bytes of the database, its log of recent changes included.
+    /// The size of the database, including its write-ahead log.
     package func diskBytes() throws -> Int { try read { try $0.byteCount() } }
 
-    /// How many places wait to be fetched again.
+    /// The number of lost records that must be fetched again.
     package func damageCount(in scope: Scope? = nil) throws -> Int {
         try read { try $0.holeCount(in: scope) }
     }

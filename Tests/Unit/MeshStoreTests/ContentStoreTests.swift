@@ -10,7 +10,7 @@ import Testing
 
 @testable import MeshContentStore
 
-@Suite struct `The shelf of releases` {
+@Suite struct `The content store on disk` {
     private let root = NSTemporaryDirectory() + "mesh-shelf-\(UUID().uuidString)"
 
     private func noise(_ count: Int, _ seed: UInt64) -> [UInt8] {
@@ -57,7 +57,7 @@ import Testing
         FileManager.default.contents(atPath: "\(root)/menu/active/\(path)").map(Array.init)
     }
 
-    @Test func `lays a release out as plain files, and changes what is served by one rename`()
+    @Test func `stores a release as plain files, which stay active after a restart`()
         throws
     {
         try Sodium.start()
@@ -75,7 +75,7 @@ import Testing
         try FileManager.default.removeItem(atPath: root)
     }
 
-    @Test func `writes nothing twice: equal files are links, equal chunks come from what is here`()
+    @Test func `hard-links identical files, and reuses stored chunks`()
         throws
     {
         try Sodium.start()
@@ -94,7 +94,7 @@ import Testing
                 .systemFileNumber] as? Int
         }
         #expect(Set(links).count == 1 && links[0] != nil)
-        // The old release goes; what the new one shares with it stays.
+        // Collecting the old release keeps the files that the new one shares.
         try shelf.activate("menu", ReleaseNumber(epoch: 1, version: 4), manifest: second.id)
         shelf.collect(
             "menu", keeping: [second.id], numbers: [ReleaseNumber(epoch: 1, version: 4)])
@@ -103,7 +103,7 @@ import Testing
         try FileManager.default.removeItem(atPath: root)
     }
 
-    @Test func `lets go of what it fetched in vain, and of nothing that is whole`() throws {
+    @Test func `drops an unfinished download, but not a complete release`() throws {
         try Sodium.start()
         let shelf = try DiskShelf(root: root, reserve: 0)
         let (one, two) = (release(["a": noise(900_000, 5)]), release(["b": noise(900_000, 6)]))
@@ -117,12 +117,12 @@ import Testing
         try FileManager.default.removeItem(atPath: root)
     }
 
-    @Test func `goes on where it was killed, and believes no byte that it cannot name`() throws {
+    @Test func `resumes a download, and refetches chunks with a wrong hash`() throws {
         try Sodium.start()
         let one = release(["a": noise(900_000, 5)])
         let before = try fill(try DiskShelf(root: root, reserve: 0), one, atMost: 7)
         #expect(before == 7)
-        // What was written half when the power went has not its name.
+        // Simulate a chunk that a power cut has torn.
         let part = "\(root)/menu/trees/\(one.id).part/a"
         let file = try #require(FileHandle(forWritingAtPath: part))
         try file.seek(toOffset: 20_000)
@@ -138,7 +138,7 @@ import Testing
     }
 
     @Test
-    func `finds what has changed on disk, gives it to nobody, and takes the right bytes back`()
+    func `detects a corrupt chunk, and withholds it until it is repaired`()
         throws
     {
         try Sodium.start()
@@ -164,7 +164,7 @@ import Testing
         try FileManager.default.removeItem(atPath: root)
     }
 
-    @Test func `refuses what does not fit before anything is fetched, and manifests that lead out`()
+    @Test func `refuses a release that does not fit, or whose paths escape its directory`()
         throws
     {
         try Sodium.start()
@@ -183,7 +183,7 @@ import Testing
         try FileManager.default.removeItem(atPath: root)
     }
 
-    @Test func `writes through no link that somebody planted`() throws {
+    @Test func `does not write through a planted symbolic link`() throws {
         try Sodium.start()
         let shelf = try DiskShelf(root: root, reserve: 0)
         let one = release(["a": noise(20_000, 8)])

@@ -14,7 +14,7 @@ package protocol LeasedStore: Sendable {
     /// The erasures that any holder has completed. Blocks on the database.
     func erasureMarks() throws -> ErasureMarks
 
-    /// Whether the expected standbys run, and all have removed those from their files.
+    /// Whether all expected standbys are running and have removed the erased data from their files.
     /// Blocks on the database.
     func haveStandbysErased() throws -> Bool
 }
@@ -24,7 +24,6 @@ package struct StandbyCount: Equatable, Sendable {
     package let running: Int
     package let expected: Int
 
-    /// Describes a count.
     package init(running: Int, expected: Int) {
         (self.running, self.expected) = (running, expected)
     }

@@ -7,14 +7,12 @@ internal import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// Some messages of a stream, and what is left of it.
+/// The next messages of a commit stream, and the request that continues it.
 package struct StreamChunk: Sendable {
-    /// Messages to send, in order.
     package var messages: [CommitsMessage] = []
-    /// The rest of the request; nil if the stream is done.
+    /// Nil at the end of the stream.
     package var rest: StreamRequest?
 
-    /// Nothing to send.
     package init() {}
 }
 
@@ -22,9 +20,9 @@ package struct StreamChunk: Sendable {
 package struct CommitStreams: Sendable {
     let store: StoreReader
 
-    /// Reads the next part of what a peer is to get, about `SyncTuning.commitsBytes` of it.
+    /// Reads the next chunk, of about `SyncTuning.commitsBytes`.
     ///
-    /// Every record and every commit is verified as it is read; what has rotted is not sent.
+    /// Records and commits are verified as they are read, and corrupt ones are not sent.
     package func next(_ request: StreamRequest) throws -> StreamChunk {
         switch request {
         case .tail(let scope, let author, let after), .history(let scope, let author, let after):
@@ -76,10 +74,10 @@ package struct CommitStreams: Sendable {
     }
 }
 
-/// Reads commits as a peer gets them: the records that live, with the proof for those.
+/// Builds commits for a peer from a snapshot, each with its live records and their Merkle proof.
 struct StreamReader {
     let snapshot: any RecordSnapshot
-    /// Rows that are missing though their commit counts them.
+    /// Rows that are absent although their commit's proof includes them.
     private(set) var missing: Set<Damage> = []
 
     /// Whether superseded records are read too if they carry idempotency keys.
@@ -91,7 +89,7 @@ struct StreamReader {
         var chunk = StreamChunk()
         guard let end = try snapshot.end(of: log), end.frontier > after else { return chunk }
         var page = try snapshot.commits(of: log, after: after, limit: StoreLimits.commitsPerRead)
-        // Behind many that have rotted others may stand.
+        // A page is empty if all its commits are corrupt, but intact ones may follow.
         while page.commits.isEmpty, let next = page.next {
             page = try snapshot.commits(of: log, after: next, limit: StoreLimits.commitsPerRead)
         }
@@ -105,8 +103,8 @@ struct StreamReader {
             let size = commit.records.reduce(256) { $0 + $1.count + 4 }
             if !commits.isEmpty, bytes + size > SyncTuning.commitsBytes { break }
             seen += 1
-            // What has gone is passed over, but for the end of what was looked at, and for the
-            // first: it says what its life inherited, or from which commit the log goes on.
+            // Skip commits without live records, except the last of a page and the first. The first
+            // links to the previous commit, or says what its writer generation inherited.
             let isNeeded =
                 one.header.first <= after + 1 || (seen == held.count && !isWhole)
             if commit.records.isEmpty, !isNeeded { continue }
@@ -117,15 +115,15 @@ struct StreamReader {
         if seen < held.count || !isWhole {
             chunk.rest = .tail(log.scope, log.author, after: through)
         } else if through < end.frontier, commits.isEmpty || end.header.first > through {
-            // Nothing lives after these: the log's last header proves where it ends. Where the peer
-            // has another commit in its place, this shows that the log was written twice.
+            // No live record follows, so send the last header to prove where the log ends. If the
+            // peer has a different commit there, this reveals the fork.
             commits.append(
                 Commit(
                     header: end.header, signature: end.signature,
                     proof: CommitProof(noneOf: end.header), records: []))
             through = end.frontier
         }
-        // A log begins with what its life inherited: without that nobody can take it.
+        // A peer cannot accept a log without its first commit.
         let hasBeginning = after > 0 || commits.first?.header.first == 1
         guard let last = commits.last, last.header.last == through, hasBeginning else {
             return StreamChunk()
@@ -176,7 +174,7 @@ struct StreamReader {
             if let held = try snapshot.commit(of: log, holding: place) {
                 chunk.messages.append(filling(log, try load(held, keeping: wanted)))
             } else if let end = try snapshot.end(of: log), end.header.range.contains(place) {
-                // Nothing lives of it, so nothing but its header is kept.
+                // All its records are superseded, so only the header is stored.
                 chunk.messages.append(bare(log, end.header, signature: end.signature))
             }
         }
@@ -199,8 +197,8 @@ struct StreamReader {
         return chunk
     }
 
-    /// What an author needs to see that its commit has lost, if it has forgotten the spent log:
-    /// where the log ends, and what stands in that place. No comparison would bring them.
+    /// The headers that show an author that its commit has lost a fork: the log's ends and the
+    /// winners. It may have dropped a log without live records, and anti-entropy skips those.
     private func reminder(before loser: CommitsMessage) throws -> [CommitsMessage] {
         let log = loser.log
         guard try snapshot.firstTold(of: log, after: 0, limit: 1).position == nil,
@@ -238,7 +236,7 @@ struct StreamReader {
                 records: []))
     }
 
-    /// Adds what shows that the log was written twice, and what `naming` adds.
+    /// Adds the headers that prove a fork of the log, and those of `withDependencies`.
     func withEvidence(_ chunk: StreamChunk, of log: LogName) throws -> StreamChunk {
         if chunk.messages.isEmpty { return chunk }
         var chunk = try naming(chunk)
@@ -246,15 +244,16 @@ struct StreamReader {
         return chunk
     }
 
-    /// Puts headers first that prove places which records name, and which no log that is held
-    /// shows: they were lost, or wait. Who was not there when that came out would wait for them.
+    /// Prepends headers that prove the sequence numbers to which records refer, where these lie
+    /// beyond the stored logs. The peer would otherwise wait for commits that are lost or delayed.
     ///
-    /// What the first records need comes first, so that each answer takes the peer further.
+    /// The first records' dependencies come first, so that the peer progresses despite the limit.
     func naming(_ chunk: StreamChunk) throws -> StreamChunk {
         var before: [CommitsMessage] = []
         var seen: Set<LogName> = []
         var shown: [Scope: Set<Author>] = [:]
-        // A seal waits for nothing. Its own evidence before it would be answered without end.
+        // Lineage summaries have no dependencies, and prepending their own evidence would cause an
+        // endless exchange.
         for message in chunk.messages where !message.author.life.isSeal {
             let scope = message.scope
             if shown[scope] == nil {
@@ -262,7 +261,8 @@ struct StreamReader {
             }
             guard let authors = shown[scope], !authors.isEmpty else { continue }
             let places = named(by: message)
-            // Of a node that has signed two seals under one name no place is waited for.
+            // Proof that a node's summary has forked frees the peer from waiting for that node's
+            // logs.
             for seal in authors.filter(\.life.isSeal).sorted()
             where places.contains(where: { $0.author.node == seal.node }) {
                 let log = LogName(scope: scope, author: seal)
@@ -299,7 +299,7 @@ struct StreamReader {
             scope: log.scope, author: log.author, after: 0, through: 0, commits: [commit])
     }
 
-    /// A stored commit with the records of it that live and are wanted.
+    /// Loads a commit with its live records, or only those in `wanted` if that is given.
     mutating func load(_ held: HeldCommit, keeping wanted: Set<UInt64>?) throws -> Commit {
         let header = held.header
         var records: [[UInt8]] = []
@@ -319,8 +319,7 @@ struct StreamReader {
             }
         }
         guard lacking.isEmpty else {
-            // Rows are gone or rotten: until they are mended nothing of this commit can be shown to
-            // belong to it.
+            // Rows are lost or corrupt. Until they are repaired, the others have no Merkle proof.
             for offset in lacking {
                 missing.insert(.record(header.log, header.sequence(at: offset)))
             }

@@ -13,7 +13,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "prices": .prices]
 private let menu = Scope("menu@all")!
 private let prices = Scope("prices@site/s1")!
 
-@Suite struct `A store whose records are sealed` {
+@Suite struct `An encrypted store` {
     private let mesh: TestMesh
     private let centre: Store
     private let identity: DataDirectory.Identity
@@ -41,7 +41,8 @@ private let prices = Scope("prices@site/s1")!
     }
 
     @Test(arguments: [true, false])
-    func `has no body in any file, which one that is not has`(isSealed: Bool) async throws {
+    func `writes no plaintext value to disk, unlike an unencrypted one`(isSealed: Bool) async throws
+    {
         try await centre.put(menu, "soup", "of the centre: tomato")
         let store = try await filled(isSealed ? TestMesh.seal : nil)
         try await store.put(prices, "a", "first of the site")
@@ -54,14 +55,14 @@ private let prices = Scope("prices@site/s1")!
         }
     }
 
-    @Test func `is opened under its own key alone, and keeps what it holds`() async throws {
+    @Test func `opens only with its own key, and keeps its records`() async throws {
         let store = try await filled(TestMesh.seal)
         try await store.put(prices, "a", "1")
         store.close()
         for seal in [StorageSeal(TestMesh.bytes(6, 6)), nil] {
             #expect(throws: StoreError.self) { try mesh.store(identity, seal: seal) }
         }
-        // Also where the note has rotted that says under which.
+        // This also holds if the metadata that identifies the key is corrupt.
         try mesh.rot(identity, "UPDATE meta SET value = zeroblob(40) WHERE name = 'seal'")
         #expect(throws: StoreError.self) {
             try mesh.store(identity, seal: StorageSeal(TestMesh.bytes(6, 6)))
@@ -70,13 +71,13 @@ private let prices = Scope("prices@site/s1")!
         #expect(try again.text(prices, "a") == "1")
     }
 
-    @Test func `has what rotted fetched again`() async throws {
+    @Test func `fetches a corrupt record again`() async throws {
         for index in 0..<20 { try await centre.put(menu, "k\(index)", "value \(index)") }
         let store = try await filled(TestMesh.seal)
         store.close()
         try mesh.rot(
             identity,
-            // Any other last byte than the one that is there.
+            // Change the last byte.
             """
             UPDATE record SET bytes = CAST(substr(bytes, 1, length(bytes) - 1)
                 || CASE substr(bytes, -1) WHEN x'00' THEN x'01' ELSE x'00' END AS BLOB)
@@ -92,7 +93,8 @@ private let prices = Scope("prices@site/s1")!
         #expect(try opened.reader.damageCount() == 0)
     }
 
-    @Test func `keeps other servers' keys sealed too, the first of each and the last`() async throws
+    @Test func `encrypts escrowed keys, and keeps a server's first three and its newest`()
+        async throws
     {
         let store = try await filled(TestMesh.seal)
         let node: NodeID = TestMesh.bytes(1, 1)
@@ -107,7 +109,7 @@ private let prices = Scope("prices@site/s1")!
                 == nil)
         #expect(try store.reader.deposits.isKept(for: node))
         #expect(try store.reader.deposits.wards() == [node])
-        // One that has rotted is not there, and is written anew.
+        // A corrupt key counts as absent, and can be stored again.
         let rotten = node.array + StorageSeal.name(of: keys[0]).array
         try store.reader.notes.keep(.deposit, rotten, value: [UInt8](repeating: 0, count: 81))
         #expect(try store.reader.deposits.key(StorageSeal.name(of: keys[0]), of: node) == nil)
@@ -119,9 +121,9 @@ private let prices = Scope("prices@site/s1")!
     }
 }
 
-@Suite struct `A seal` {
+@Suite struct `The storage cipher` {
     @Test(arguments: [0, 1, 300, 70_000])
-    func `opens what it has sealed, and nothing that was changed`(count: Int) {
+    func `round-trips, and rejects a wrong key or altered ciphertext`(count: Int) {
         let (one, other) = (TestMesh.seal, StorageSeal(TestMesh.bytes(6, 6)))
         let bytes = (0..<count).map { UInt8(truncatingIfNeeded: $0) }
         let box = one.seal(bytes)

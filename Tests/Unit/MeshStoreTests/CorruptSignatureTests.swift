@@ -10,9 +10,9 @@ import Testing
 private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
 
-/// Two servers of a site. The first wrote something that only the second has, and there the commit
-/// has rotted that proved it.
-@Suite struct `A record that nobody can prove any more` {
+/// One server wrote records that only its neighbour has received. The signature of their commit is
+/// corrupt at the neighbour, which can therefore read them but not replicate them.
+@Suite struct `A record whose commit signature is corrupt` {
     private let mesh: TestMesh
     private let centre: Store
     private let till: Store
@@ -26,7 +26,7 @@ private let orders = Scope("orders@site/s1")!
         identity = mesh.identity("neighbour")
     }
 
-    /// The neighbour, after the commits with the second record of each scope have rotted.
+    /// Returns the neighbour's store, in which the second commit of each scope is corrupt.
     private func damaged() async throws -> Store {
         let store = try mesh.store(identity)
         for scope in [prices, orders] {
@@ -48,7 +48,7 @@ private let orders = Scope("orders@site/s1")!
         return opened
     }
 
-    @Test func `is written anew by whoever has it, and comes to all`() async throws {
+    @Test func `replicates after its holder rewrites it`() async throws {
         let store = try await damaged()
         store.writer.rewriteUnproven()
         store.writer.settle()
@@ -61,7 +61,7 @@ private let orders = Scope("orders@site/s1")!
         #expect(store.reader.statistics.counts.rewritten == 2)
     }
 
-    @Test func `is no second value beside the first where its author comes back`() async throws {
+    @Test func `does not conflict with its rewrite when the author returns`() async throws {
         let store = try await damaged()
         store.writer.rewriteUnproven()
         store.writer.settle()
@@ -71,7 +71,7 @@ private let orders = Scope("orders@site/s1")!
         for one in [till, store, centre] { #expect(try one.values(prices, "k2") == ["v2"]) }
     }
 
-    @Test func `is awaited from a site of which a server is away`() async throws {
+    @Test func `is not rewritten while a server of its site is unreachable`() async throws {
         let store = try await damaged()
         // Its author has deleted it meanwhile.
         try await till.delete(prices, "k2")
@@ -83,7 +83,7 @@ private let orders = Scope("orders@site/s1")!
         #expect(try store.values(orders, "k2") == ["v2"])
     }
 
-    @Test func `is not written anew where a write beside it replaces it`() async throws {
+    @Test func `is not resurrected by a rewrite during a concurrent deletion`() async throws {
         let store = try await damaged()
         let deletion = Write(.delete, try RecordKey("k2"))
         async let deleted = store.writer.write(WriteRequest(scope: prices, writes: [deletion]))
@@ -94,7 +94,7 @@ private let orders = Scope("orders@site/s1")!
         for one in [store, centre] { #expect(try one.values(prices, "k2") == []) }
     }
 
-    @Test func `stays as it is where its author brings the proof first`() async throws {
+    @Test func `is not rewritten if its author supplies the signature first`() async throws {
         let store = try await damaged()
         #expect(try await till.reconcile(with: store) != nil)
         #expect(try store.reader.damageCount() == 0)

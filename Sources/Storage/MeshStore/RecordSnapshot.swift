@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshCrypto
+package import MeshReplication
+package import MeshRules
+package import MeshTrust
+
+/// One entry of the change feed.
+package enum FeedEntry: Sendable {
+    /// A version became live.
+    case came(Scope, HeldVersion, at: FeedPosition)
+    /// A key lost versions without a successor, for example by a revocation, a fork or corruption.
+    case went(KeyName, at: FeedPosition)
+
+    package var position: FeedPosition {
+        switch self {
+        case .came(_, _, let position), .went(_, let position): position
+        }
+    }
+}
+
+/// A consistent view of a store. Reads omit corrupt rows, and add them to `corruptItems`.
+///
+/// A record is live until another supersedes it. Each author has one log per scope.
+package protocol RecordSnapshot: RecordIndex {
+    var mesh: MeshID { get }
+
+    var inventories: InventoryCache { get }
+
+    /// Performs a batch of reads for the storage rules.
+    func facts(_ needs: Needs) throws -> Facts
+
+    /// The live versions of a key, with their feed positions.
+    func versions(of key: KeyName) throws -> [(held: HeldVersion, position: FeedPosition)]
+
+    /// Keys of a scope that have live versions and sort before `end`, in descending order.
+    func keys(in scope: Scope, before end: [UInt8], limit: Int) throws -> [[UInt8]]
+
+    /// Keys of a scope that have live versions, in ascending order from `start`.
+    func keys(in scope: Scope, from start: [UInt8], including: Bool, limit: Int) throws -> [[UInt8]]
+
+    /// The same keys, each with its live versions.
+    func states(
+        in scope: Scope, from start: [UInt8], including: Bool, limit: Int
+    ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])]
+
+    /// Like `states`, but may leave out keys whose live records are all tombstones.
+    func statesSkippingTombstones(
+        in scope: Scope, from start: [UInt8], including: Bool, limit: Int
+    ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])]
+
+    /// Keys after `start` that have several live versions, in ascending order.
+    ///
+    /// - Parameter limit: the number of keys to examine, whether or not they match.
+    /// - Returns: the keys, and the next call's `start`, which is nil at the end.
+    func contested(
+        in scope: Scope, after start: [UInt8], limit: Int
+    ) throws -> (keys: [[UInt8]], next: [UInt8]?)
+
+    /// The heads of a scope's logs, the most recently discovered first. It omits lineage summaries
+    /// and the summarised logs that have no live records. See also `head(of:)`.
+    func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)]
+
+    /// The head of one log, without what its writer generation inherited from earlier ones.
+    func head(of log: LogName) throws -> LogHead
+
+    /// The live records of a log after a sequence number, ascending.
+    func liveRecords(
+        of log: LogName, after sequence: UInt64, limit: Int
+    ) throws -> [(held: HeldVersion, position: FeedPosition)]
+
+    /// The last sequence number of each log that the scope's lineage summaries list.
+    func sealedLogs(in scope: Scope) throws -> [Author: UInt64]
+
+    /// The earliest feed position among a log's live records after a sequence number.
+    ///
+    /// - Parameter limit: the number of records to examine.
+    /// - Returns: the position, or nil if there are no such records, and the number examined.
+    func firstTold(
+        of log: LogName, after sequence: UInt64, limit: Int
+    ) throws -> (position: FeedPosition?, count: Int)
+
+    /// Entries of the feed after a position, in order. A page may end early once it has
+    /// `StoreLimits.pageBytes` of values, so only an empty one marks the end.
+    func feed(after position: FeedPosition, limit: Int) throws -> [FeedEntry]
+
+    /// The position at which a consumer's cursor resumes. Returns nil if the epoch is unknown, the
+    /// position is past the epoch's end, or the entry at that position has been lost.
+    func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition?
+
+    /// The commits of a log that end after a sequence number, ascending and without their rows.
+    ///
+    /// - Returns: the commits, and the next call's `sequence`, which is nil at the end.
+    func commits(
+        of log: LogName, after sequence: UInt64, limit: Int
+    ) throws -> (commits: [HeldCommit], next: UInt64?)
+
+    /// The commit that contains a sequence number, without its rows.
+    func commit(of log: LogName, holding sequence: UInt64) throws -> HeldCommit?
+
+    /// Records of a range of a log, ascending.
+    func rows(of log: LogName, in range: ClosedRange<UInt64>) throws -> [StoredRow]
+
+    /// Where a log ends, and the header that proves it.
+    func end(
+        of log: LogName
+    ) throws -> (frontier: UInt64, header: CommitHeader, signature: Signature)?
+
+    /// The commits after a cursor in the scrubber's order, without their rows.
+    ///
+    /// - Returns: the commits, and the next cursor, which is nil at the end.
+    func commits(
+        afterScrub cursor: ScrubCursor, limit: Int
+    ) throws -> (commits: [HeldCommit], next: ScrubCursor?)
+
+    /// The number of known records in each scope, including superseded ones. This is the sum of the
+    /// frontiers of its logs, including those that only lineage summaries list.
+    func knownCounts() throws -> [Scope: UInt64]
+
+    /// The number of live records in a scope, including tombstones.
+    func liveCount(in scope: Scope) throws -> Int
+
+    /// The number of lost records that must be fetched again. A nil scope means all scopes.
+    func holeCount(in scope: Scope?) throws -> Int
+
+    /// The logs for which `evidence(of:)` has headers. A nil scope means all scopes.
+    func logsWithEvidence(in scope: Scope?) throws -> [LogName]
+
+    /// Signed headers that prove a log's length, or that it has forked.
+    func evidence(of log: LogName) throws -> [(header: CommitHeader, signature: Signature)]
+
+    /// The nodes for which `losers` has commits.
+    func nodesWithLosers() throws -> [NodeID]
+
+    /// A node's commits that lost a fork, in order of arrival. They are retained so that the node
+    /// can rewrite their records. The message of a corrupt one is nil.
+    ///
+    /// - Parameter number: the last number of the previous page, or 0.
+    func losers(
+        of node: NodeID, after number: UInt64, limit: Int
+    ) throws -> [(number: UInt64, message: CommitsMessage?)]
+
+    func certificates() throws -> [Certificate]
+
+    /// Every stored revocation that is still valid.
+    func revocations() throws -> [Revocation]
+
+    /// The nodes whose certificates are all signed by retired keys.
+    func retired() throws -> [NodeID]
+
+    /// The certificates that are signed by retired keys.
+    func retiredCertificates() throws -> [Certificate]
+
+    /// A value of local metadata, which is written in the same transactions as the records.
+    func mark(_ name: String) throws -> [UInt8]?
+
+    /// The position of the last of the oldest `limit` removal entries up to a feed position.
+    func lastNotice(through position: FeedPosition, limit: Int) throws -> FeedPosition?
+
+    func byteCount() throws -> Int
+
+    /// The corruption that this snapshot's reads have found so far.
+    var damage: Set<Damage> { get }
+}
+
+/// The scrubber's position among the stored commits.
+package struct ScrubCursor: Hashable, Sendable {
+    /// Only the database implementation interprets these.
+    package let numbers: [UInt64]
+
+    package static let beginning = ScrubCursor(numbers: [0, 0, 0])
+
+    package init(numbers: [UInt64]) { self.numbers = numbers }
+}

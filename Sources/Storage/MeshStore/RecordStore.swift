@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshReplication
+package import MeshRules
+package import MeshTrust
+
+/// The interface between the storage rules (`MeshRules`) and a database.
+///
+/// Reads and changes are passed in batches, so a database across a network needs few round trips.
+/// An implementation validates nothing itself. `SQLiteRecords` is the default, and the tests
+/// compare it with an in-memory implementation.
+///
+/// `perform` is asynchronous. The other calls block, so tasks make them on `readers` and work
+/// queues on their own threads. Debug builds check that the engine's thread does not read.
+package protocol RecordStore: Sendable {
+    /// Announces every transaction that changed something, including those of other processes.
+    var notifier: CommitNotifier { get }
+
+    /// The threads on which tasks wait for this database.
+    var readers: Readers { get }
+
+    /// Takes the exclusive right to write, which the previous holder loses.
+    ///
+    /// - Parameter start: decides from the last process's stored state how this one continues.
+    func lease(_ start: @escaping @Sendable (StoredStart?) -> StartDecision) throws -> WriterLease
+
+    /// Runs the reads and changes of a `RecordTransaction` in one database transaction.
+    ///
+    /// - Parameter done: is called once the changes are durable, or the transaction has failed.
+    func perform(
+        _ transaction: RecordTransaction, under lease: WriterLease,
+        done: @escaping @Sendable (Result<Committed, StoreError>) -> Void)
+
+    /// Reads a consistent snapshot, without waiting for the writer.
+    func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T
+
+    /// Reads a snapshot whose anti-entropy digests are up to date.
+    func consult<T>(_ body: (any RecordIndex) throws -> T) throws -> T
+
+    /// Stores a certificate that the caller has verified.
+    func keep(_ certificate: Certificate) throws
+
+    /// Performs the work that a transaction has deferred until after its jobs were completed.
+    func catchUp() throws
+
+    func close()
+}
+
+extension RecordStore {
+    package func catchUp() {}
+}
+
+/// Upkeep of a record store that owns its database files. A database server does this itself.
+package protocol PageMaintenance: Sendable {
+    /// Checks derived data against the commits that the scrubber reads next, and rebuilds whatever
+    /// disagrees.
+    ///
+    /// - Returns: the corrupt items that must be fetched from a peer, and whether anything was
+    ///   rebuilt locally.
+    func inspect(
+        after cursor: ScrubCursor, limit: Int
+    ) throws -> (damage: Set<Damage>, isMended: Bool)
+
+    /// Evicts unused pages from the cache, asynchronously.
+    func forgetPages()
+
+    /// The number of pages that have failed their checksum.
+    var rottenPageCount: Int { get }
+
+    var diskCalls: DiskCalls { get }
+}
+
+/// The exclusive right to write, which lasts until another process takes it.
+package struct WriterLease: Hashable, Sendable {
+    /// Increases with each holder.
+    package let number: UInt64
+    /// The writer generation and feed epoch with which this process starts.
+    package let start: StartDecision
+    /// The end of the change feed when the lease was taken.
+    package let feed: FeedPosition
+
+    package init(number: UInt64, start: StartDecision, feed: FeedPosition) {
+        self.number = number
+        self.start = start
+        self.feed = feed
+    }
+}
+
+/// The result of a durable transaction.
+package struct Committed: Sendable {
+    package let conclusion: Conclusion
+    /// The end of the change feed after the transaction.
+    package let feed: FeedPosition
+    package let hasChanged: Bool
+    /// The corruption that the transaction's reads found.
+    package let damage: Set<Damage>
+
+    package init(
+        conclusion: Conclusion, feed: FeedPosition, hasChanged: Bool, damage: Set<Damage>
+    ) {
+        self.conclusion = conclusion
+        self.feed = feed
+        self.hasChanged = hasChanged
+        self.damage = damage
+    }
+}
