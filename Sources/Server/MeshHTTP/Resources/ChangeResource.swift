@@ -134,7 +134,7 @@ private struct FeedSender {
             if isCaughtUp { return }
             // The filter may exclude a long run of changes. Let other tasks use this thread.
             try Task.checkCancellation()
-            await Task.yield()
+            if changes.isEmpty { await Task.yield() }
         }
     }
 }

@@ -208,7 +208,8 @@ package struct PagedFeed: Sendable {
                 try plan(scope, skips: startsNow, into: &page, from: snapshot, at: now)
                 if unplanned.isEmpty { startsNow = false }
             } else if try stream(into: &page, from: snapshot, at: now) {
-                continue
+                // Clients with a cursor are many, so each holds a thread for one batch only.
+                if start != nil { return }
             } else if let scope = waiting.filter({ followers[$0]?.deadline ?? now <= now }).min() {
                 try plan(scope, into: &page, from: snapshot, at: now)
             } else {
@@ -261,7 +262,9 @@ package struct PagedFeed: Sendable {
         for row in rows {
             if page.isFull { return }
             let version = StoredVersion(row.held, at: row.position)
-            let versions = try versions(of: version.record.key, in: scope, from: snapshot)
+            let versions =
+                row.position > position
+                ? nil : try versions(of: version.record.key, in: scope, from: snapshot)
             page.add(followers[scope]?.scan(version, of: versions, head: head, cursor: position))
         }
         if rows.count < Self.rowsPerRead { followers[scope]?.finishLog(head: head) }
