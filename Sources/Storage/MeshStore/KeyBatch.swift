@@ -9,7 +9,7 @@ package struct KeyBatch {
     /// A snapshot ends after this many bytes of values, because the caller may not want the rest.
     private static let bytesMax = 1 << 20
     /// Each key of a snapshot reserves a cache entry, and these must not fill the cache.
-    private static let keysMax: Int = 2048
+    private static let keysMax: Int = 256
 
     private let store: StoreReader
     private var names: ArraySlice<KeyName>

@@ -43,6 +43,14 @@ import Testing
         #expect(value("c") == 4)
     }
 
+    @Test func `counts a value once when two readers fill it`() {
+        put("a", 4)
+        let reserved = cache.lookUp("b", in: menu)
+        put("b", 4)
+        cache.fill(reserved, with: 4, for: "b", in: menu)
+        #expect(value("a") == 4)
+    }
+
     @Test func `does not evict for a value that is too large`() {
         put("a", 6)
         put("b", 7)

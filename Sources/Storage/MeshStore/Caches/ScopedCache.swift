@@ -63,11 +63,13 @@ final class ScopedCache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
     }
 
-    /// Caches a value, unless it is too large or its entry was removed since the lookup.
+    /// Caches a value, unless it is too large or its entry was removed or filled since the lookup.
     func fill(_ reserved: Entry, with value: Value, for key: Key, in scope: Scope) {
         let cost: Int = cost(key, value)
         state.withLock { state in
-            guard reserved.validity.holds, cost <= entryCostMax else { return }
+            guard reserved.validity.holds, cost <= entryCostMax,
+                state.entries[scope]?[key]?.value == nil
+            else { return }
             let isFull: Bool = state.cost - reserved.cost + cost > capacity
             if isFull { state.removeAll() }
             let validity: Validity = isFull ? Validity() : reserved.validity
