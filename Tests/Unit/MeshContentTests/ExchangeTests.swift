@@ -353,3 +353,20 @@ final class ContentWorld {
         }
     }
 }
+
+@Test(arguments: ["s1", "s2"])
+func `a patch refers only to a base that the peer may read`(site: String) throws {
+    var shelf = MemoryShelf()
+    let old = try shelf.publish(["a": Array(0...254)])
+    let new = try shelf.publish(["a": Array(0...255)])
+    var seeder = ContentSeeder()
+    seeder.add(old, audience: .site("s1"), isWhole: true)
+    seeder.add(new, audience: .all, isWhole: true)
+    var counters = Counters<ContentEvent>()
+    let peer = try TestMesh().identity("n", site: site).certificate
+    let response = seeder.response(
+        to: .chunks([0..<1], base: .init(manifest: old, places: [0..<1])), of: new, from: peer,
+        shelf: &shelf, counters: &counters)
+    let isPlain: Bool = response == .bytes(Array(0...255))
+    #expect(isPlain == (site == "s2"))
+}

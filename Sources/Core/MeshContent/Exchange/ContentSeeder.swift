@@ -45,7 +45,7 @@ struct ContentSeeder {
                 counters.add(.chunkLacking)
                 return .lack
             }
-            guard let base, releases[base.manifest] != nil,
+            guard let base, mayRead(base.manifest, peer),
                 let old = shelf.concatenate(base.places.joined(), of: base.manifest)
             else { return .bytes(bytes) }
             let patch = Patch(from: old, to: bytes)
