@@ -58,6 +58,22 @@ class OutdatedCopy(Keys):
         self.centre.ctl("token", "create", "--name=keys", "--allow=_mesh:w", "--allow=_revoked:w", "--out=token")
         return f"http://127.0.0.1:{self.centre.http_port}"
 
+    def test_the_secret_is_not_sent_to_the_http_port(self):
+        def run(*words):
+            return self.sandbox.run("meshctl", "keys", *words, env=env, check=False)
+
+        url = self.url()
+        self.centre.ctl("context", "add", "hq", "--url", url, "--token-file", self.sandbox.path / "token")
+        before = {file: file.read_bytes() for file in self.mesh.keys.glob("*secret*")}
+        for env in ({"MESH_URL": url, "MESH_TOKEN_FILE": "token"}, {"MESH_CONTEXT": "hq"}):
+            with self.subTest(env):
+                self.assertEqual(run("rotate", "secret", "--dry-run").returncode, 0)
+                self.assertIn("can be sent only over", run("rotate", "secret", "--confirm=test").stderr)
+                self.assertEqual({file: file.read_bytes() for file in self.mesh.keys.glob("*secret*")}, before)
+                sent = run("send")
+                self.assertEqual(sent.returncode, 0)
+                self.assertIn("secret was not sent", sent.stderr)
+
     def test_a_gap_in_the_secrets_is_reported_and_refresh_fills_it(self):
         offline = self.mesh.join("shop", "s1")
         offline.start()

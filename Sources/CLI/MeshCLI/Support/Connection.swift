@@ -3,6 +3,7 @@
 import ArgumentParser
 import FoundationEssentials
 import MeshBasics
+import MeshAPI
 import MeshClient
 import MeshSetup
 
@@ -34,6 +35,24 @@ struct Connection: ParsableArguments {
         client.onWarning = { ServerWarnings.printOnce($0) }
         client.onPartial = { PartialResponses.note(missing: $0) }
         return client
+    }
+
+    /// Whether requests arrive at an admin socket, which `$MESH_URL` or a context may also reach
+    /// through a forwarded local port.
+    func reachesAdminSocket(_ client: NodeClient) async throws -> Bool {
+        let address: String?
+        switch try Target(self) {
+        case .url(_, isFromEnvironment: false): return false
+        case .url(let url, isFromEnvironment: true): address = url
+        case .context(_, let context) where context.ssh == nil: address = context.url
+        case .context, .socket, .installed, .development: return true
+        }
+        guard let host = address.flatMap({ URLComponents(string: $0)?.host }),
+            ["localhost", "127.0.0.1", "[::1]"].contains(host)
+        else { return false }
+        // Only the admin socket lists tokens.
+        do { _ = try await client.tokens() } catch is Problem { return false }
+        return true
     }
 
     private func endpoint() throws -> Endpoint {

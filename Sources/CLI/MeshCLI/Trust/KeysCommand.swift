@@ -104,10 +104,13 @@ struct KeysCommand: AsyncParsableCommand {
             let (folder, client) = (try keys.folder(for: connection), try connection.client())
             let root = try folder.root()
             try await client.take(root, within: connection.timeout)
-            let hasSecret = FileManager.default.fileExists(atPath: "\(folder.path)/mesh.secret")
-            if connection.url == nil, hasSecret {
-                try await client.take(try folder.secrets(of: root), within: connection.timeout)
+            guard FileManager.default.fileExists(atPath: "\(folder.path)/mesh.secret") else {
+                return
             }
+            guard try await connection.reachesAdminSocket(client) else {
+                return Console.complain("the mesh secret was not sent; that needs the admin socket")
+            }
+            try await client.take(try folder.secrets(of: root), within: connection.timeout)
         }
     }
 }
@@ -308,9 +311,9 @@ extension KeysCommand {
         private func changeSecret(
             _ folder: KeyFolder, _ root: RootDocument, client: NodeClient
         ) async throws {
-            guard connection.url == nil else {
+            if !dryRun, try await !connection.reachesAdminSocket(client) {
                 throw Failure(
-                    "the mesh secret can be sent only over the admin socket; use --socket or --data instead of --url"
+                    "the mesh secret can be sent only over the admin socket; use --socket or --data instead of a URL"
                 )
             }
             var history: SecretHistory = try SecretHistory(folder, root: root)
