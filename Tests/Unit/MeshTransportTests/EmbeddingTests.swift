@@ -12,9 +12,7 @@ import MeshTrust
 import Testing
 
 @Suite struct `A program that embeds a node` {
-    @Test func `writes, reads and deletes, and gets a MeshError for invalid writes`() async throws
-    {
-        let mesh = try TestMesh()
+    private func makeNode(in mesh: TestMesh, port: Int = 0) throws -> MeshNode {
         let key = TestMesh.key(5, 5)
         let ticket = Ticket(
             key: key.publicKey.id, serial: [UInt8](repeating: 1, count: 16), site: "hq", node: "n",
@@ -27,10 +25,38 @@ import Testing
                 ticket: ticket, seeds: []))
         var configuration = MeshConfiguration(dataDirectory: directory)
         configuration.listenHost = "127.0.0.1"
-        configuration.listenPort = 0
+        configuration.listenPort = port
         configuration.discovery = false
         configuration.allowVolatile = true
-        let node = try MeshNode(configuration, logger: Logger(label: "test"))
+        return try MeshNode(configuration, logger: Logger(label: "test"))
+    }
+
+    @Test func `can reopen the directory after the port was in use`() async throws {
+        let (mesh, other) = (try TestMesh(), try TestMesh())
+        defer { withExtendedLifetime((mesh, other)) {} }
+        let holder = try makeNode(in: other)
+        let (ports, opened) = AsyncStream.makeStream(of: Int.self)
+        let running = Task {
+            defer { opened.finish() }
+            try await holder.run { opened.yield($0) }
+        }
+        let port: Int? = await ports.first { _ in true }
+        let node = try makeNode(in: mesh, port: try #require(port))
+        await #expect(throws: StoreError.self) { try await node.run() }
+        running.cancel()
+        try await running.value
+
+        var configuration: MeshConfiguration = node.configuration
+        configuration.listenPort = 0
+        let reopened = try MeshNode(configuration, logger: Logger(label: "test"))
+        try await reopened.run { _ in reopened.beginAnew() }
+        // The failed node may refuse the request, but must not leave it waiting.
+        _ = try? await node.fleet.status()
+    }
+
+    @Test func `writes, reads and deletes, and gets a MeshError for invalid writes`() async throws {
+        let mesh = try TestMesh()
+        let node = try makeNode(in: mesh)
         let running = Task { try await node.run() }
         let policy = try mesh.define("menu", .menu)
         _ = try await node.namespaces.define("menu", document: policy.body)

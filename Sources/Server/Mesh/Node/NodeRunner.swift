@@ -43,7 +43,11 @@ struct NodeRunner: Sendable {
             logger.log(.revoked, "The server \(expulsion.description)")
         }
         await parts.content.open()
-        let network: NodeNetwork = try await listen()
+        let network: NodeNetwork
+        do { network = try await listen() } catch {
+            await shutDown(nil)
+            throw error
+        }
         updateStartLog {
             parts.clients.note(
                 starts: try $0.append(UInt32(clamping: store.reader.milliseconds / 1000)))
