@@ -74,6 +74,15 @@ def test_a_server_that_left_stays_gone_after_restarts(sandbox, centre):
     assert centre.attempt("why", "till").stdout.startswith("left: ")
 
 
+def test_closing_a_site_succeeds_after_all_its_servers_left(centre):
+    till = centre.add("till", "s1")
+    centre.wait_for_states("till", "alive")
+    till.ctl("leave")
+    centre.wait_for_states("till", "left")
+    assert "s1 is closed" in centre.ctl("site", "close", "s1", "--keys=keys", "--confirm=s1").stderr
+    assert centre.states("till") == ["left"]
+
+
 def test_the_only_replica_cannot_leave(centre):
     assert "leaving could lose records" in refusal(centre.attempt("leave"))
     assert centre.admin("GET", "/v1/status").status == 200

@@ -35,12 +35,7 @@ extension SiteCommand {
             let cuts: [Revocation.Cut]
             let certificates: [Certificate]
 
-            var records: UInt64 {
-                cuts.reduce(0) { sum, cut in
-                    let (next, isOver) = sum.addingReportingOverflow(cut.through)
-                    return isOver ? .max : next
-                }
-            }
+            var records: UInt64 { Console.sum(cuts.map(\.through)) }
         }
 
         private var signer: RevocationSigner {
@@ -55,7 +50,7 @@ extension SiteCommand {
             try Sodium.start()
             let client = try connection.client()
             var all = try await closings(client)
-            while true {
+            while !all.isEmpty {
                 for one in all {
                     Console.line(
                         "\(one.name): unreachable for \(Console.age(one.seconds)); records kept: \(one.records)"
@@ -80,19 +75,22 @@ extension SiteCommand {
                 _ = try await signer.bring(documents, of: one.name, to: client)
             }
             let names = all.map(\.name).joined(separator: ", ")
-            Console.complain("\(site) is closed: \(names) revoked")
+            Console.complain(
+                "\(site) is closed: \(all.isEmpty ? "no server had to be" : names) revoked")
         }
 
         /// Plans the revocation of each server of the site, from the connected server's current
         /// state.
         private func closings(_ client: NodeClient) async throws -> [Closing] {
-            let servers = try await client.peers(site: site).peers.filter {
-                $0.site == site && $0.state.isMember
+            let known = try await client.peers(site: site).peers.filter {
+                $0.site == site
             }
-            guard !servers.isEmpty else {
+            guard !known.isEmpty else {
                 throw Failure(
-                    "site '\(site)' has no member servers (run: meshctl sites --all)", code: 4)
+                    "site '\(site)' has no servers (run: meshctl sites --all)", code: 4)
             }
+            let servers = known.filter(\.state.isMember)
+            if servers.isEmpty { return [] }
             if let one = servers.first(where: { $0.state != .away }) {
                 throw Failure(
                     "\(site)/\(one.node) is still reachable; run 'meshctl leave' on it first, so that it hands off its data"
