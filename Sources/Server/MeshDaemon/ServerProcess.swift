@@ -90,7 +90,7 @@ struct ServerProcess {
         }
         try await service.run()
         try settings.store.removeIfDeparted(settings.mesh, logger: logger)
-        if node.wantsToBeginAnew { Self.beginAnew(with: node.key, keeping: inherited) }
+        if node.wantsToBeginAnew { try Self.beginAnew(with: node.key, keeping: inherited) }
     }
 
     /// Restarts the node on each SIGHUP, unless the new settings are invalid.
@@ -114,7 +114,7 @@ struct ServerProcess {
     /// with the old keys.
     private static func beginAnew(
         with key: UnlockedKey?, keeping inherited: Result<OpenSockets, any Error>
-    ) {
+    ) throws {
         // From here on, SIGTERM or SIGINT ends this process or waits for the new one.
         EndRequests.exitImmediately()
         EndRequests.holdBack()
@@ -128,5 +128,7 @@ struct ServerProcess {
         LogWriter.flush()
         let words = CommandLine.arguments.map { strdup($0) } + [nil]
         execv("/proc/self/exe", words)
+        let reason: String = String(cString: strerror(errno))
+        throw StoreError.unusable("cannot restart: \(reason)")
     }
 }

@@ -61,6 +61,7 @@ struct MeshSim: ParsableCommand {
     }
 
     func run() throws {
+        guard seeds > 0 else { throw ValidationError("--seeds must be at least 1") }
         try DeterministicHashing.enable()
         try Sodium.start()
         if content { return try RolloutRuns.run(firstSeed: seed, count: seeds, verbose: verbose) }
@@ -157,11 +158,13 @@ struct MeshSim: ParsableCommand {
     }
 
     private static func keep(_ disks: [String: [UInt8]], in folder: String) {
-        let files = FileManager.default
-        try? files.createDirectory(atPath: folder, withIntermediateDirectories: true)
-        for (name, bytes) in disks {
-            _ = files.createFile(atPath: "\(folder)/\(name)", contents: Data(bytes))
-        }
+        do {
+            try FileManager.default.createDirectory(
+                atPath: folder, withIntermediateDirectories: true)
+            for (name, bytes) in disks {
+                try Data(bytes).write(to: URL(filePath: "\(folder)/\(name)"))
+            }
+        } catch { print("cannot keep the disks in \(folder): \(error)") }
     }
 
     private static func perform(_ job: Job, _ verbose: Bool) -> Simulation.Report {

@@ -6,7 +6,6 @@ import MeshSimulator
 /// `meshsim --content`: runs the content rollout simulation for a range of seeds.
 enum RolloutRuns {
     static func run(firstSeed: UInt64, count: Int, verbose: Bool) throws {
-        guard count > 0 else { throw ValidationError("--seeds must be at least 1") }
         var totals: [RolloutSimulation.Event: Int] = [:]
         var failures = 0
         for offset in 0..<UInt64(count) {

@@ -28,7 +28,6 @@ struct YearsRuns: ParsableArguments {
     func run(
         firstSeed: UInt64, count: Int, verbose: Bool, keep: (([String: [UInt8]]) -> Void)?
     ) throws {
-        guard count > 0 else { throw ValidationError("--seeds must be at least 1") }
         var options = try validatedOptions()
         (options.narrates, options.keepsFiles) = (verbose, keep != nil)
         var totals: [YearsSimulation.Count: Int] = [:]

@@ -32,7 +32,9 @@ struct Main {
             return try await EnrolledFleet(data: words[0], keys: words[1]).fill(sites: count)
         default:
             FileHandle.standardError.write(
-                Data("bench reconcile|logs|restarts|write|apply|start|idle|fleet|chunk\n".utf8))
+                Data(
+                    "bench reconcile|logs|restarts|write|apply|start|idle|fleet|chunk|crowd|enrol\n"
+                        .utf8))
             exit(64)
         }
         let data = try JSONSerialization.data(withJSONObject: figures, options: .sortedKeys)
