@@ -57,10 +57,9 @@ struct ContentPassResource {
         let query: String = parts.filter { !$0.hasPrefix(prefix) }.joined(separator: "&")
         let location: String = query.isEmpty ? request.path : "\(request.path)?\(query)"
         let seconds: Int64 = ContentPasses.lifetime.components.seconds
-        let secure: String = configuration.tls == nil ? "" : "; Secure"
         // A strict cookie would be withheld if the console has another host name than the page.
         let cookie: String =
-            "\(Self.name)=\(secret); Path=/content/; Max-Age=\(seconds); HttpOnly; SameSite=Lax\(secure)"
+            "\(Self.name)=\(secret); Path=/content/; Max-Age=\(seconds); HttpOnly; SameSite=Lax"
         return Response(
             status: .seeOther,
             headers: [.location: location, .setCookie: cookie, .cacheControl: "no-store"])
