@@ -243,7 +243,7 @@ enum ErrorCatalog {
             remains: .nothing, again: .operators),
         .partitionRequired: Entry(
             400, "Partition required",
-            meaning: "The SQL statement needs the sites of several partitions; select one."),
+            meaning: "The SQL statement needs the sites of several shards; select one."),
         .badSchema: Entry(
             400, "Bad request",
             meaning: "The schema is invalid or uses an unsupported keyword."
@@ -259,7 +259,7 @@ enum ErrorCatalog {
             remains: .nothing,
             again: .same),
         .partitionUnavailable: Entry(
-            503, "Partition unavailable", meaning: "The request needs a partition that is down.",
+            503, "Partition unavailable", meaning: "The request needs a shard that is down.",
             remains: .unknown, again: .same),
         .leaving: Entry(
             503, "Server leaving",

@@ -68,7 +68,7 @@ struct PartitionCommand: AsyncParsableCommand {
                 rows)
             for range in view.uncovered {
                 Console.paragraph(
-                    "! no partition covers the range \(range), so its sites have no centre (run: meshctl partition add --range \(range))"
+                    "! no shard covers the range \(range), so its sites have no centre (run: meshctl partition add --range \(range))"
                 )
             }
         }

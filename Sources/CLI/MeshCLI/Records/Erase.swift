@@ -19,8 +19,8 @@ struct Erase: AsyncParsableCommand {
         discussion: """
             Shows what matches, asks for confirmation, and signs one erasure per scope with the \
             mesh's enrol key. It works for all merge kinds and cannot be undone. Run it against a \
-            central server; offline servers erase when they return. Backups, exports and the \
-            targets of connectors are not reached. The keys can be written again afterwards.
+            central server; offline servers erase when they return. Sinks pass it on to their \
+            targets. Backups and exports are not reached. The keys can be written again afterwards.
 
             Examples:
               meshctl erase customers c-1042

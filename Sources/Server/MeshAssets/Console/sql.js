@@ -87,7 +87,7 @@ export function sqlView(page) {
           )
         : empty("The statement returned no rows."),
       cut && badge("warn", "The server cut this result short"),
-      partition && badge("warn", `Only partition ${partition}`),
+      partition && badge("warn", `Only shard ${partition}`),
       stale && badge("warn", `The latest records of ${count(stale.total, "site")} may be missing`),
       stale && muted(stale.sites.map(({ site }) => site).join(", ")),
       muted(
