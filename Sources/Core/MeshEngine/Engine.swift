@@ -150,7 +150,7 @@ package struct Engine {
                 links: links, replicator: &replicator, &out)
         case .drain: drain(now)
         case .stay: departure.stay(links: links, &out)
-        case .leave: membership.declare(status: .left, now: now)
+        case .leave: membership.declare(status: .left)
 
         case .duplicateBeaconReceived, .cloneDetected:
             // Until the duplicate has heard a beacon too, its reports overwrite this server's.

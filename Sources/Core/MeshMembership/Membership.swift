@@ -183,9 +183,7 @@ package struct Membership: Sendable {
     package mutating func withdraw() { keys = DatagramKeys() }
 
     /// Announces a change of this node's status or uplink.
-    package mutating func declare(
-        status: Presence.Status? = nil, wan: Presence.WAN? = nil, now: Instant
-    ) {
+    package mutating func declare(status: Presence.Status? = nil, wan: Presence.WAN? = nil) {
         if own.update(status: status, wan: wan) { announcePresence() }
     }
 

@@ -118,14 +118,6 @@ package struct Needs: Sendable {
         needs.certificates = [node]
         return needs
     }
-
-    package var isEmpty: Bool {
-        keys.isEmpty && families.isEmpty && commits.isEmpty && proofs.isEmpty && records.isEmpty
-            && lastCommits.isEmpty && gaps.isEmpty && certificates.isEmpty && logsOf.isEmpty
-            && strays.isEmpty && inventories.isEmpty && undo.isEmpty && kept.isEmpty && !undoShares
-            && oldest.isEmpty && unproven == 0 && emptyLogs.isEmpty
-            && idempotency.isEmpty && !oldestAnswer && losers.isEmpty && marks.isEmpty
-    }
 }
 
 /// The results of a `ReadSet`, under the same names. Corrupt data appears only in `corruption`.

@@ -54,9 +54,4 @@ extension Problem {
 
     static let overLimit = Problem(
         .busy, "the connection limit for this host or this server is reached; try again")
-
-    static func tooLarge(_ what: String, _ limit: Int) -> Problem {
-        Problem(
-            .tooLarge, "\(what); the limit is \(limit)")
-    }
 }

@@ -28,7 +28,6 @@ package struct DataDirectory: Sendable {
     package var database: String { file("mesh.sqlite") }
     /// The old database that `meshctl migrate` keeps until the operator removes it.
     package var migrationBackup: String { file("mesh-schema4.sqlite") }
-    package var adminSocket: String { file("admin.sock") }
     var lockFile: String { file("lock") }
 
     /// A node's keys and trust documents.

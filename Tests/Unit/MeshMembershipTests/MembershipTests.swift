@@ -8,8 +8,7 @@ import Testing
 
 @Suite struct `Members of a site` {
     @Test(arguments: 0..<10)
-    func `detect a crash within three seconds, and a restart within one`(seed: UInt64)
-    {
+    func `detect a crash within three seconds, and a restart within one`(seed: UInt64) {
         var site = VirtualSite(seed: seed)
         site.add(3)
         site.linkAll()
@@ -290,15 +289,15 @@ import Testing
                 let first = site.hosts.indices.first(where: { site.id($0) == gateways(site).first })
             else { return }
             // Its uplink fails. Another member takes over, and stays gateway after the repair.
-            site.hosts[first].machine.declare(wan: .broken, now: site.now)
+            site.hosts[first].machine.declare(wan: .broken)
             site.run(.seconds(1))
             #expect(gateways(site).count == 1 && !gateways(site).contains(site.id(first)))
             guard
                 let second = site.hosts.indices.first(where: { site.id($0) == gateways(site).first }
                 )
             else { return }
-            site.hosts[second].machine.declare(wan: .linked, now: site.now)
-            site.hosts[first].machine.declare(wan: .untried, now: site.now)
+            site.hosts[second].machine.declare(wan: .linked)
+            site.hosts[first].machine.declare(wan: .untried)
             site.run(.seconds(1))
             #expect(gateways(site) == [site.id(second)])
             #expect(site.hosts[first].machine.isRelieved)

@@ -11,13 +11,6 @@ import MeshTrust
 
 /// A directory that is being published, with its files split into content-defined chunks.
 struct ContentFolder {
-    struct Source {
-        let place: Int
-        let path: String
-        let offset: UInt64
-        let byteCount: Int
-    }
-
     let root: String
     let manifest: Manifest
     let layout: Layout

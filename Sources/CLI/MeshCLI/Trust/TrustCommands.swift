@@ -167,14 +167,6 @@ struct Revoke: AsyncParsableCommand {
         }
     }
 
-    /// Saturates instead of trapping, because the counts come from an untrusted server.
-    private static func sum(_ counts: [UInt64]) -> UInt64 {
-        counts.reduce(0) { sum, count in
-            let (next, isOver) = sum.addingReportingOverflow(count)
-            return isOver ? .max : next
-        }
-    }
-
     /// The prompt is on standard error, so warnings go there too when the output is redirected.
     private func warn(_ text: String) {
         Console.paragraph(text)
@@ -186,7 +178,9 @@ struct Revoke: AsyncParsableCommand {
         // A server has a log for each scope and writer generation, so they are summed by scope.
         let rows = Dictionary(grouping: plan.logs, by: \.scope).sorted { $0.key < $1.key }.map {
             scope, logs in
-            let (through, known) = (Self.sum(logs.map(\.through)), Self.sum(logs.map(\.known)))
+            let (through, known) = (
+                Console.sum(logs.map(\.through)), Console.sum(logs.map(\.known))
+            )
             return ["  \(scope)", "\(logs.count)", "\(through) of \(known)"]
         }
         if rows.isEmpty { Console.line("  nothing") }

@@ -11,8 +11,6 @@ package enum ContentRefusal: Error, Hashable {
     case belowThreshold(Int, of: Int)
     /// The release's channel or number conflicts with its delegation or its rollback.
     case wrongChannel
-    /// The manifest or chunk does not have the expected hash or size.
-    case wrongHash
     /// An unsafe file path, and the reason.
     case badPath(String, String)
 }
@@ -25,7 +23,6 @@ extension ContentRefusal: CustomStringConvertible {
         case .belowThreshold(let count, let threshold):
             "\(count) keys have signed; \(threshold) must"
         case .wrongChannel: "the release is not for this channel"
-        case .wrongHash: "the bytes do not have the promised hash"
         case .badPath(let path, let reason): "'\(path)': \(reason)"
         }
     }

@@ -68,8 +68,7 @@ struct GatewayRole {
             membership.gateway == links.own.node
             && Self.hasUplinkAddress(home: links.own.ticket.site, membership, plan: plan)
         let hasLink: Bool = Self.hasUplink(links, membership, plan: plan)
-        membership.declare(
-            wan: uplink.state(hasLink: hasLink, needsLink: needsLink, now: now), now: now)
+        membership.declare(wan: uplink.state(hasLink: hasLink, needsLink: needsLink, now: now))
     }
 
     // MARK: Evidence

@@ -25,8 +25,6 @@ package struct PeerStatus: Sendable {
     /// User records that were sent since it was last heard.
     package let recordsUnanswered: UInt64
     package let recordsInFlight: UInt64
-    /// Whether an anti-entropy round or a stream is in progress.
-    package let isSyncing: Bool
 }
 
 extension PeerStatus {
@@ -38,7 +36,6 @@ extension PeerStatus {
             exchange: replicator.progress[link.node] ?? Exchange(link.peer),
             transferRate: replicator.sender.transferRate(link.id),
             recordsUnanswered: liveness?.recordsUnanswered ?? 0,
-            recordsInFlight: replicator.sender.recordsInFlight(link.id),
-            isSyncing: replicator.isSyncing(link.id))
+            recordsInFlight: replicator.sender.recordsInFlight(link.id))
     }
 }

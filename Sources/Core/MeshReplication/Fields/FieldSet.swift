@@ -47,12 +47,6 @@ package struct FieldSet: Sendable {
         fields.values.contains { records[$0.shown].kind == .put }
     }
 
-    /// Returns nil for a missing or deleted field.
-    package func value(of name: [UInt8]) -> [UInt8]? {
-        guard !name.isEmpty, let field = fields[name] else { return nil }
-        return records[field.shown].kind == .put ? records[field.shown].body : nil
-    }
-
     /// The JSON object, with its fields sorted by name.
     package var object: [UInt8] {
         let shown = fields.filter { !$0.key.isEmpty && records[$0.value.shown].kind == .put }

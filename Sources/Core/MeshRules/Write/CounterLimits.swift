@@ -24,11 +24,7 @@ struct CounterLimits {
         }
     }
 
-    /// How much this node may subtract from a counter with a floor, or give away.
-    func spendable(of live: [HeldVersion]) -> Int64 {
-        spendable(CounterRights(live.cellsByNode, succession: succession), value: live.counterValue)
-    }
-
+    /// How much this node may subtract from a counter with a floor.
     /// The value caps the rights, because other nodes may have subtracted without a floor.
     private func spendable(_ rights: CounterRights, value: Int64) -> Int64 {
         max(0, min(rights.of(author.node), value))

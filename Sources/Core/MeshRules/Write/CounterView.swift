@@ -14,8 +14,6 @@ struct CounterView {
     /// Cells with the same value and rights as all live ones.
     let cells: [(node: NodeID, cell: CounterCell)]
 
-    init(_ live: [HeldVersion]) { (active, cells) = (live, live.cellsByNode) }
-
     init(_ live: [HeldVersion], summary: CounterSummary?, writer: Life, adding: Increment?) {
         guard let summary, !summary.settled.contains(writer),
             adding.map({ summary.settled.contains($0) }) != true,

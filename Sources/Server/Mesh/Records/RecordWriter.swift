@@ -49,7 +49,7 @@ package struct RecordWriter: Sendable {
         try checked.checkSize(failingWith: .tooLarge)
         var part = try emptyPart(of: write.namespace, site: options.site, access: access)
         try add(checked, to: &part, access)
-        try checkSchema(&part)
+        try schemas.validate(&part)
         var request = WriteRequest(part)
         request.isRetry = options.isRetry
         try options.requireKey(for: [write])
@@ -98,7 +98,7 @@ package struct RecordWriter: Sendable {
                 throw MeshError(error).naming(write: index, key: write.key)
             }
         }
-        for index in parts.indices { try checkSchema(&parts[index]) }
+        for index in parts.indices { try schemas.validate(&parts[index]) }
         guard let first = parts.first else { throw MeshError(.limit, "the batch has no writes") }
         var request = WriteRequest(first, Array(parts.dropFirst()))
         request.isRetry = options.isRetry
@@ -268,11 +268,6 @@ package struct RecordWriter: Sendable {
                 in: namespace, policy: ScopeResolver(store: store).policy(of: namespace))
         }
         part.writes.append(write)
-    }
-
-    /// The rules reject a violation unless this is a retry of a write that was accepted.
-    private func checkSchema(_ part: inout WriteRequest.Part) throws {
-        try schemas.validate(&part)
     }
 
     private static func denied(_ namespace: String) -> MeshError {

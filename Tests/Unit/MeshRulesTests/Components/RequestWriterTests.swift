@@ -99,9 +99,9 @@ private let scope: Scope = RulesBench.registers
         try bench.write(RulesBench.increment(10, named: "delivery"))
         try transfer(4, on: &bench)
         let live: [HeldVersion] = bench.work.live(try RecordKey("a"), in: RulesBench.counters)
-        let limits = CounterLimits(author: bench.copy.author, succession: RightsSuccession())
+        let rights = CounterRights(live.cellsByNode, succession: RightsSuccession())
         #expect(live.counterValue == 10)
-        #expect(limits.spendable(of: live) == 10 - CounterRights.gift(wanted: 4, of: 10))
+        #expect(rights.of(bench.copy.author.node) == 10 - CounterRights.gift(wanted: 4, of: 10))
         #expect(throws: WriteRefusal.self) {
             try bench.write(RulesBench.increment(-10, named: "sale", hasFloor: true))
         }
