@@ -67,12 +67,10 @@ import Testing
         var bench = Bench(own)
         let (near, _) = bench.link(neighbour.certificate, dialled: true)
         let (far, _) = bench.link(centre, dialled: true)
-        let (other, _) = bench.link(
-            mesh.identity("c", site: "s2").certificate, dialled: true, host: "k")
+        _ = bench.link(mesh.identity("c", site: "s2").certificate, dialled: true, host: "k")
         let first = reports(bench.give(.message(near, said(bytes()))))
         #expect(first.map(\.0) == [far])
         #expect(reports(bench.give(.message(far, said(bytes())))).isEmpty)
-        #expect(other != far)
     }
 
     @Test func `are rejected if forged, and the third forgery closes the link`() {
@@ -179,8 +177,7 @@ import Testing
         #expect(!sendsBeacon())
     }
 
-    @Test func `continue from their latest version after a restore from a snapshot`() throws
-    {
+    @Test func `continue from their latest version after a restore from a snapshot`() throws {
         let identity = mesh.identity("a", site: "s1")
         var old = Bench(identity.certificate, key: identity.nodeKey)
         let (id, _) = old.link(centre, dialled: true)

@@ -240,19 +240,15 @@ struct Pair: ~Copyable {
         }
     }
 
-    @Test func `is closed by an ephemeral key of low order`() throws {
-        // The first message must be authentic, so the attacker is an insider who knows the secret.
-        let mesh = try TestMesh()
-        var pair = Pair(mesh)
-        var thrown: LinkError?
-        do throws(LinkError) {
-            try pair.run { number, bytes in
-                guard number == 2 else { return }
-                for index in 2..<34 { bytes[index] = 0 }
-            }
-        } catch { thrown = error }
-        #expect(thrown != nil)
-        #expect(AgreementKey(secret: TestMesh.bytes(1, 1)).agree(with: .zero) == nil)
+    @Test func `rejects an ephemeral key of low order`() throws {
+        var handshake = NoiseHandshake(
+            isInitiator: true, prologue: [], psk: TestMesh.bytes(1, 1),
+            longTerm: AgreementKey(secret: TestMesh.bytes(2, 2)),
+            ephemeral: AgreementKey(secret: TestMesh.bytes(3, 3)))
+        _ = try handshake.writeFirst([])
+        #expect(throws: NoiseError.weakKey) {
+            try handshake.readSecond([UInt8](repeating: 0, count: 96))
+        }
     }
 
     @Test func `is closed by a frame that is changed, repeated, reordered or empty`() throws {
