@@ -31,7 +31,7 @@ import Testing
         return try MeshNode(configuration, logger: Logger(label: "test"))
     }
 
-    @Test func `can reopen the directory after the port was in use`() async throws {
+    @Test func `is left with a closed node if the port is in use`() async throws {
         let (mesh, other) = (try TestMesh(), try TestMesh())
         defer { withExtendedLifetime((mesh, other)) {} }
         let holder = try makeNode(in: other)
@@ -46,10 +46,9 @@ import Testing
         running.cancel()
         try await running.value
 
-        var configuration: MeshConfiguration = node.configuration
-        configuration.listenPort = 0
-        let reopened = try MeshNode(configuration, logger: Logger(label: "test"))
-        try await reopened.run { _ in reopened.beginAnew() }
+        let policy = try mesh.define("menu", .menu)
+        let defined = try? await node.namespaces.define("menu", document: policy.body)
+        try #require(defined == nil)
         // The failed node may refuse the request, but must not leave it waiting.
         _ = try? await node.fleet.status()
     }
