@@ -25,7 +25,7 @@ package struct StoreObservers: Sendable {
     /// An operation failed that has no caller to return its error to. The store keeps running.
     package var operationFailed: @Sendable (_ operation: String, any Error) -> Void = { _, _ in
     }
-    /// Whether the present thread may wait for the disk. Debug builds ask at each read.
+    /// Whether the current thread may wait for the disk. Debug builds check this on each read.
     package var mayWait: @Sendable () -> Bool = { true }
 
     package init() {}

@@ -160,7 +160,7 @@ final class RowVerifier {
 
     // MARK: Commits
 
-    /// The columns that `commit(_:_:)` reads.
+    /// The columns that `commit(_:of:_:)` reads.
     static let commitColumns = "first, last, header, signature, proof, parity, sum"
 
     /// Verifies a commit's row. A corrupt row is added to `corruptItems`.
